@@ -55,6 +55,7 @@ const (
 	TriggerUpdate   DeployTrigger = "update"   // an automatic update
 
 	TriggerVariables DeployTrigger = "variables" // a VariablesChange
+	TriggerFork      DeployTrigger = "fork"      // the release that a fork has from its parent
 )
 
 // DeployState is the state of a Deploy.

@@ -53,6 +53,10 @@ const (
 	EventDeploySucceeded = "deploy.succeeded" // App is Deploy.Name in the deploy's project
 	EventDeployFailed    = "deploy.failed"    // Message: which, and why
 
+	EventForkReady   = "fork.ready"   // created or refreshed; App is the fork's name in its parent, such as staging.shop
+	EventForkFailed  = "fork.failed"  // App is as for EventForkReady
+	EventForkRemoved = "fork.removed" // Message: which, and why
+
 	EventFollowAvailable = "follow.available" // a new version of an app's image isn't deployed yet; Message: which, and why
 	EventFollowUpdated   = "follow.updated"   // an automatic update has succeeded; Message: to which version
 

@@ -41,6 +41,7 @@ func (t NamedToken) Principal(user Principal, now time.Time) Principal {
 	}
 
 	who := Principal{ID: t.ID, Name: t.FullName(), Role: user.Role, Projects: user.Projects, ExpiresAt: t.ExpiresAt}
+	who.Forks = user.Forks
 	who.CredentialsSince = slices.MaxFunc([]time.Time{user.CredentialsSince, t.CreatedAt}, time.Time.Compare)
 
 	switch {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 )
@@ -79,8 +80,14 @@ type Project struct {
 	// list as services change.
 	Directories []DirectoryUse `json:"directories,omitempty"`
 
+	Fork  *Fork        `json:"fork,omitempty"` // nil unless the project is a fork
+	Forks ForkSettings `json:"forks,omitzero"` // for the forks of this project
+
 	Usage QuotaUsage `json:"usage,omitzero"` // only in the list of projects; never stored
 }
+
+// IsBlank reports whether p has only the default settings, and so needn't be stored.
+func (p Project) IsBlank() bool { return reflect.DeepEqual(p, Project{Name: p.Name}) }
 
 // Validate returns an ErrInvalid unless p can be stored.
 func (p Project) Validate() error {
@@ -109,7 +116,7 @@ func (p Project) Validate() error {
 	var sleep problems
 	sleep.sleep(p.SleepAfter, p.SleepMode)
 	if err := cmp.Or(p.Quota.validate(), p.SharedQuota.validate(), p.VolumeSettings.Validate(), p.validateRepositories(),
-		p.validateNetworks(), p.Follow.Validate(), sleep.err()); err != nil {
+		p.validateNetworks(), p.Follow.Validate(), p.Forks.Validate(), sleep.err()); err != nil {
 		return err
 	}
 	if p.Follow.HostAccess {

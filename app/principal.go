@@ -41,6 +41,8 @@ type Principal struct {
 
 	Deploy *DeployRights // set only for a deploy that the brain runs; see ForDeploy
 
+	Forks *ForkIndex `json:"-"` // extends the access to Projects to their forks, except for a deploy; may be nil
+
 	isSystem bool
 }
 
@@ -121,7 +123,7 @@ func (who Principal) LimitedTo(other Principal) Principal {
 		return who
 	}
 
-	who.Projects = slices.DeleteFunc(slices.Clone(other.Projects), func(p string) bool { return !who.HasProject(p) })
+	who.Projects = slices.DeleteFunc(slices.Clone(other.ProjectsAndForks()), func(p string) bool { return !who.HasProject(p) })
 	if len(who.Projects) == 0 {
 		return Principal{}
 	}
@@ -154,7 +156,12 @@ func (who Principal) HasAllProjects() bool { return who.CanView() && len(who.Pro
 
 // HasProject reports whether who has access to a project.
 func (who Principal) HasProject(name string) bool {
-	return who.HasAllProjects() || (who.CanView() && slices.Contains(who.Projects, name))
+	if who.HasAllProjects() || (who.CanView() && slices.Contains(who.Projects, name)) {
+		return true
+	}
+
+	parent := who.Forks.Parent(name)
+	return parent != "" && who.Deploy == nil && who.CanView() && slices.Contains(who.Projects, parent)
 }
 
 // Sees reports whether who has access to the project of an app, task or schedule with this unique name, which need not exist.
@@ -184,7 +191,11 @@ func (who Principal) HasRepo(name string) bool {
 // MayPull reports whether who can run, and build on, the images of a repository in the cluster's registry.
 func (who Principal) MayPull(name string) bool {
 	isCommon := !strings.Contains(name, "/") && !IsFilesRepo(name)
-	return who.HasRepo(name) || (isCommon && who.DeployRights().CommonImages)
+	isParents := who.CanView() && slices.ContainsFunc(who.Projects, func(p string) bool {
+		parent := who.Forks.Parent(p)
+		return parent != "" && ProjectPrincipal(parent).HasRepo(name)
+	})
+	return who.HasRepo(name) || isParents || (isCommon && who.DeployRights().CommonImages)
 }
 
 // CheckSession returns an ErrForbidden if who may not run code in the container of a task, either in a session or as

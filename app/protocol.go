@@ -17,9 +17,10 @@ const (
 	Protocol3 PeerProtocol = 3 // handovers of data, undoing restores, quotas for images, and IDs of users
 	Protocol4 PeerProtocol = 4 // releases, and implied checks
 	Protocol5 PeerProtocol = 5 // hooks before snapshots, and services from templates
+	Protocol6 PeerProtocol = 6 // forks
 
 	OldestProtocol  = Protocol2 // older peers are refused
-	CurrentProtocol = Protocol5
+	CurrentProtocol = Protocol6
 )
 
 // UpgradePath tells the user how to upgrade a machine that is older than OldestProtocol.

@@ -227,7 +227,7 @@ func NewQuotaCounter(projects map[string]Project) *QuotaCounter {
 // revision from, to which a rollout may return, or as currently placed. from is nil if there is no such rollout.
 // placedMB has the memory limit of each placed index, in MiB.
 func (c *QuotaCounter) AddApp(a, from *App, placedMB map[int]int) {
-	project := ProjectOf(a.Name)
+	project := c.quotaOwner(a.Name)
 	n := a.Instances            // also while a feature is disabled, because enabling it asks no quota
 	if a.Stopped && a.Compose { // its containers are kept, but take no memory
 		c.usage[project] = c.usage[project].plus(QuotaUsage{Instances: c.demand(a, n).Instances})
@@ -274,7 +274,7 @@ func (c *QuotaCounter) AddApp(a, from *App, placedMB map[int]int) {
 
 // AddTask counts a task or build. Completed tasks are ignored.
 func (c *QuotaCounter) AddTask(t *Task) {
-	_, project := SplitName(t.Name)
+	project := c.quotaOwner(t.Name)
 	if t.State != Completed {
 		c.usage[project] = c.usage[project].plus(c.demand(&t.App, 1))
 	}
@@ -302,11 +302,17 @@ func (c *QuotaCounter) demand(spec *App, n int) QuotaUsage {
 		}
 	}
 
-	_, project := SplitName(spec.Name)
+	project := c.quotaOwner(spec.Name)
 	if spec.MemoryMB == 0 {
 		return QuotaUsage{MemoryMB: n * c.projects[project].DefaultLimitMB(), Instances: n, Unlimited: n}
 	}
 	return QuotaUsage{MemoryMB: n * spec.MemoryMB, Instances: n}
+}
+
+// quotaOwner returns the project for which something with a unique name counts.
+func (c *QuotaCounter) quotaOwner(name string) string {
+	project := ProjectOf(name)
+	return cmp.Or(c.projects[project].QuotaOwner(), project)
 }
 
 func (c *QuotaCounter) sizeMB(v StoredVolume) int {
@@ -316,7 +322,7 @@ func (c *QuotaCounter) sizeMB(v StoredVolume) int {
 // Usage returns the totals by project, and can be called only once.
 func (c *QuotaCounter) Usage() map[string]QuotaUsage {
 	add := func(k VolumeKey, n, mb int) {
-		project := ProjectOf(k.Owner())
+		project := c.quotaOwner(k.Owner())
 		u := QuotaUsage{Volumes: n, VolumeMB: n * mb}
 		if mb == 0 {
 			u.UnlimitedVolumes = n

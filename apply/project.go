@@ -78,6 +78,19 @@ func (e *Engine) StartAll(ctx context.Context, p ProjectContents) error {
 	return errors.Join(err, e.Start(ctx, ComposeProject{Name: p.Name}, services, UpOptions{}))
 }
 
+// StartAndAwait is StartAll, but returns when each app is ready or has completed.
+func (e *Engine) StartAndAwait(ctx context.Context, p ProjectContents) error {
+	if err := e.StartAll(ctx, p); err != nil {
+		return err
+	}
+
+	atOnce := func(_, _ *app.App) bool { return false }
+	return inOrder(ctx, p.Apps, atOnce, func(s app.Status) error {
+		_, err := e.AwaitReady(ctx, s.App.Name, s)
+		return err
+	})
+}
+
 // RemoveAll removes a project's apps, tasks and schedules, and stops following its repository. Volumes are only deleted on request,
 // and never while another project's app mounts them. Variables, secrets and backups stay, because the data may need them.
 func (e *Engine) RemoveAll(ctx context.Context, p ProjectContents, volumes bool) error {

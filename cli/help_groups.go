@@ -16,12 +16,12 @@ var everydayCommands = []group{
 // topics has every command once.
 var topics = []group{
 	{"running", "Run, change and inspect apps", "create update list status open scale restart stop start rollback remove app"},
-	{"deploying", "Deploy directories, Compose files and Git branches", "deploy apply compose project release repository catalog"},
+	{"deploying", "Deploy directories, Compose files and Git branches", "deploy apply compose project fork release repository catalog"},
 	{"debug", "Logs, shells and troubleshooting", "logs events explain exec cp doctor log-drain alert"},
 	{"data", "Domains, volumes, variables, secrets and databases", "domain volume env secret service"},
 	{"batch", "Tasks and schedules", "run task schedule"},
 	{"builds", "Builds, images and registries", "image registry"},
-	{"accounts", "Logins, users and tokens", "login logout target user token ssh-key"},
+	{"accounts", "Logins, users and tokens", "login target user token ssh-key"},
 	{"admin", "Cells and the cluster", "dashboard cluster cell brain"},
 	{"server", "Run Lattice on this machine", "up down install uninstall config"},
 	{"client", "This command line", "completion version help"},

@@ -130,6 +130,9 @@ var otherSpellings = []spelling{
 	{"template|templates list|ls", "catalog search"},
 	{"template|templates|catalogue|catalogues", "catalog"},
 	{"whoami", "user whoami"},
+	{"logout", "user logout"},
+	{"project fork|forks", "fork"},
+	{"fork …", "fork add"},
 }
 
 // wrongGuesses are commands that don't exist, or would do something else than people expect. means is the advice.

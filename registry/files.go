@@ -62,7 +62,7 @@ func (r *Registry) restoreFiles(ctx context.Context, repo, dgst string) {
 func (r *Registry) shareFilesInUse(ctx context.Context, with app.Principal, dgst string) error {
 	to := filesRepo(with)
 	if r.hasManifest(ctx, to, dgst) || !r.hasManifest(ctx, app.FilesRepo, dgst) ||
-		!anyInProject(r.cfg.InUse()[app.FilesRepo+"@"+dgst], with.Projects...) {
+		!anyInProject(r.cfg.InUse()[app.FilesRepo+"@"+dgst], with.ProjectsAndForks()...) {
 		return nil
 	}
 	return r.linkFiles(ctx, app.FilesRepo, to, dgst)

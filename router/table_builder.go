@@ -213,7 +213,7 @@ func (b *TableBuilder) fingerprint(s *app.Status) uint64 {
 		f.number(p)
 	}
 
-	f.options(s.App.Access.Apply(nil))
+	f.options(s.RouteAccess().Apply(nil))
 	f.flag(s.App.NoRoutes)
 	f.text(s.App.HostLabel)
 	f.flag(s.Awaited)

@@ -141,6 +141,10 @@ func (s *Scheduler) applyCommitted(c app.StoreChange) {
 
 		before := s.projects[p.Name]
 		s.projects[p.Name] = p
+		if p.IsBlank() {
+			delete(s.projects, p.Name)
+		}
+		s.applyFork(before, p)
 		if before.SleepAfter != p.SleepAfter || before.SleepMode != p.SleepMode {
 			for name := range s.apps {
 				s.indexSleeper(name)

@@ -61,11 +61,7 @@ func (s *Scheduler) names() *ownership.Names {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	for name, p := range s.projects {
-		if !reflect.DeepEqual(p, app.Project{Name: name}) {
-			projects = append(projects, p)
-		}
-	}
+	projects = slices.AppendSeq(projects, maps.Values(s.projects))
 	return ownership.NewNames(s.cfg.Domain, s.cfg.ReservedHost, projects, maps.Values(s.apps))
 }
 

@@ -303,7 +303,7 @@ func (s *Scheduler) cellNetwork(cell string) *wire.CellNetwork {
 
 	for name, p := range s.projects {
 		if p.Egress != nil {
-			n.Egress[name] = *p.Egress
+			n.Egress[name] = *s.withDefaultEgress(p).Egress
 		}
 	}
 	return n

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"reflect"
 	"slices"
 
 	"lattice/app"
+	"lattice/app/fork"
 	"lattice/app/wire"
 )
 
@@ -22,11 +22,7 @@ func (s *Scheduler) Projects() []app.Project {
 		all[project] = s.project(project)
 	}
 
-	for name, p := range s.projects {
-		if !reflect.DeepEqual(p, app.Project{Name: name}) {
-			all[name] = p
-		}
-	}
+	maps.Copy(all, s.projects)
 
 	usage := s.quotaUsage(app.StoreChange{}, func(app.Project) bool { return true })
 	list := make([]app.Project, 0, len(all))
@@ -45,9 +41,12 @@ func (s *Scheduler) Project(name string) app.Project {
 	return s.withDefaultEgress(s.project(name))
 }
 
-// withDefaultEgress returns p with the limit that applies to it.
+// withDefaultEgress returns p with the limit that applies to it. The caller holds s.mu.
 func (s *Scheduler) withDefaultEgress(p app.Project) app.Project {
-	if p.Egress == nil {
+	if p.Fork != nil {
+		parent := p.Fork.Parent
+		p.Egress = fork.Egress(p.Egress, cmp.Or(s.projects[parent].Egress, s.cfg.DefaultEgress(parent)))
+	} else if p.Egress == nil {
 		p.Egress = s.cfg.DefaultEgress(p.Name)
 	}
 	return p
@@ -98,5 +97,6 @@ func (s *Scheduler) ChangeProject(_ context.Context, name string, change func(ap
 		return app.Project{}, err
 	}
 	defer s.planRequested.Notify() // a quota may have held global apps back
-	return s.withDefaultEgress(p), s.commit(app.StoreChange{PutProjects: []app.Project{p}})
+	err = s.commit(app.StoreChange{PutProjects: []app.Project{p}})
+	return s.Project(name), err
 }

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"maps"
+	"reflect"
 	"slices"
 
 	"lattice/app"
@@ -60,6 +61,12 @@ func newFeature(c app.StoreChange, apps map[string]app.App, projects map[string]
 	for _, p := range c.PutProjects {
 		if p.Quota.ImageMB != nil && projects[p.Name].Quota.ImageMB == nil {
 			return "a quota for images", app.Protocol3
+		}
+		if p.Fork != nil && projects[p.Name].Fork == nil {
+			return "forking a project", app.Protocol6
+		}
+		if !reflect.DeepEqual(p.Forks, app.ForkSettings{}) && reflect.DeepEqual(projects[p.Name].Forks, app.ForkSettings{}) {
+			return "a setting for forks", app.Protocol6
 		}
 		if len(p.Networks) > 0 && len(projects[p.Name].Networks) == 0 {
 			return "allowing a shared network", app.Protocol4

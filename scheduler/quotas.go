@@ -19,7 +19,8 @@ import (
 func (s *Scheduler) admit(c app.StoreChange) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return cmp.Or(s.checkProtocol(c), s.records.check(c), s.volumes.CheckSettings(c), s.checkQuotas(c), s.checkInstanceLimit(c))
+	return cmp.Or(s.checkProtocol(c), s.checkForks(c), s.records.check(c), s.volumes.CheckSettings(c), s.checkQuotas(c),
+		s.checkInstanceLimit(c))
 }
 
 // checkQuotas returns an app.ErrQuota if c needs more than a quota allows. The caller holds s.mu.
@@ -90,7 +91,16 @@ func (s *Scheduler) headroom(tasks []placement.Task, attempts map[string]bool) [
 			}
 		}
 	}
-	return app.Headrooms(limited, asked.Usage(), held)
+
+	rooms := app.Headrooms(limited, asked.Usage(), held)
+	for i, room := range rooms {
+		for _, p := range s.projects {
+			if p.Fork != nil && slices.Contains(room.Projects, p.Fork.Parent) {
+				rooms[i].Projects = append(slices.Clip(rooms[i].Projects), p.Name)
+			}
+		}
+	}
+	return rooms
 }
 
 // headroomOf returns what the quotas of an app's project leave, for starts that no plan makes. The caller holds s.mu.
@@ -105,9 +115,9 @@ func (s *Scheduler) headroomOf(name string) app.Headroom {
 	return least
 }
 
-// projectOf returns the settings for an app, task or schedule. The caller holds s.mu.
+// projectOf returns the project whose quota applies to an app, task or schedule. The caller holds s.mu.
 func (s *Scheduler) projectOf(name string) app.Project {
-	return s.project(app.ProjectOf(name))
+	return s.project(s.project(app.ProjectOf(name)).QuotaOwner())
 }
 
 // quotaUsage returns the usage of projects after c, by name. The result is complete only for the wanted projects. The

@@ -84,6 +84,8 @@ type Config struct {
 	// quickly, and must not call the Scheduler.
 	DefaultEgress func(project string) *app.Egress
 
+	Forks *app.ForkIndex // the scheduler keeps it up to date; may be nil
+
 	// TCP and UDP routes without a port are assigned a port from FirstTCPPort to LastTCPPort. ReservedPorts returns
 	// ports that no route can have, with the user of each, and RouterPorts the ports of the HTTP router, see
 	// app.AppStatus.
@@ -205,6 +207,9 @@ func New(cfg Config) (*Scheduler, error) {
 	}
 	if cfg.DefaultEgress == nil {
 		cfg.DefaultEgress = func(string) *app.Egress { return nil }
+	}
+	if cfg.Forks == nil {
+		cfg.Forks = &app.ForkIndex{}
 	}
 	if cfg.EditedProjects == nil {
 		cfg.EditedProjects = func() []string { return nil }

@@ -82,9 +82,13 @@ func (tx *taskTx) putTask(t app.Task) {
 // admit is Scheduler.admit for a new task, after the changes so far.
 func (tx *taskTx) admit(t app.Task) error {
 	c := app.StoreChange{PutTasks: []app.Task{t}}
-	if err := tx.s.records.check(c); err != nil || (!tx.s.projectOf(t.Name).HasQuota() && len(t.App.Volumes) == 0) {
+	if err := cmp.Or(tx.s.checkForks(c), tx.s.records.check(c)); err != nil {
 		return err
 	}
+	if !tx.s.projectOf(t.Name).HasQuota() && len(t.App.Volumes) == 0 {
+		return nil
+	}
+
 	c.PutTasks = slices.AppendSeq(c.PutTasks, maps.Values(tx.tasks))
 	return tx.s.checkQuotas(c)
 }

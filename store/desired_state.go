@@ -121,6 +121,11 @@ func (s *Store) commit(c app.StoreChange, write func(table.Batch) error) error {
 		change(b, kindLogDrains, c.PutLogDrains, func(d app.StoredLogDrain) string { return d.Name }, c.DeleteLogDrains),
 	)
 
+	for _, p := range c.PutProjects {
+		if p.IsBlank() {
+			b.Delete(kindProjects, p.Name)
+		}
+	}
 	for _, h := range c.DeleteHostPaths {
 		b.Delete(kindHostPaths, h.Key())
 	}

@@ -83,7 +83,9 @@ func (s *server) identifyCaller(c *gin.Context, token string) (app.Principal, er
 	}
 	c.Set(callerContextKey, sess.ctx)
 	c.Set(sessionTokenKey, sessionToken(c.Request))
-	return sess.caller, nil
+	who := sess.caller
+	who.Forks = s.cfg.ForkIndex // stored sessions lack it
+	return who, nil
 }
 
 // authorizeUser lets the request pass if the caller's role allows it.

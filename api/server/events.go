@@ -36,7 +36,7 @@ const smallBacklog = 500
 func (s *server) showEvents(c *gin.Context) {
 	q, follow, err := eventQuery(c)
 	if who := callerOf(c); !who.HasAllProjects() {
-		q.Projects = slices.DeleteFunc(slices.Clone(who.Projects), func(name string) bool {
+		q.Projects = slices.DeleteFunc(slices.Clone(who.ProjectsAndForks()), func(name string) bool {
 			return q.Projects != nil && !slices.ContainsFunc(q.Projects, func(p string) bool { ok, _ := path.Match(p, name); return ok })
 		})
 	}

@@ -109,7 +109,7 @@ func (fs *liveFeeds) of(who app.Principal, cfg *Config) *liveFeed {
 		fs.byProjects = map[string]*liveFeed{}
 	}
 	if fs.byProjects[key] == nil {
-		fs.byProjects[key] = &liveFeed{cfg: cfg, as: app.Principal{Role: app.RoleViewer, Projects: who.Projects}}
+		fs.byProjects[key] = &liveFeed{cfg: cfg, as: app.Principal{Role: app.RoleViewer, Projects: who.Projects, Forks: who.Forks}}
 	}
 	return fs.byProjects[key]
 }

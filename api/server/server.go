@@ -58,6 +58,8 @@ type Config struct {
 
 	Repositories Repositories
 	Catalogs     Catalogs
+	Forks        Forks
+	ForkIndex    *app.ForkIndex
 
 	Volumes  Volumes
 	Projects Projects

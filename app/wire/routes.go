@@ -133,7 +133,7 @@ func NewRouteConfig(s app.Status) RouteConfig {
 	r.Services = s.App.BoundServices()
 	r.IsService = s.App.IsService()
 	r.NoEgress = s.App.NoEgress
-	r.Access = s.App.Access
+	r.Access = s.RouteAccess()
 	r.Compose = s.App.Compose
 	r.Names = serviceNames(s)
 	r.Hostname = s.App.Hostname

@@ -32,7 +32,7 @@ func (d Directory) RegistryCaller(r *http.Request, task func(name string) (app.T
 		if err != nil {
 			return registry.Caller{}, err
 		}
-		who := app.Principal{Name: t.Name, Role: app.RoleEditor, Projects: t.Build.Projects}
+		who := app.Principal{Name: t.Name, Role: app.RoleEditor, Projects: t.Build.Projects, Forks: d.Forks}
 		if !t.Restricted {
 			who.Role = app.RoleAdmin
 		}

@@ -19,11 +19,13 @@ type Directory struct {
 	secrets *auth.Secrets
 	users   *auth.Users
 	ca      *auth.CA
+
+	Forks *app.ForkIndex // for all principals; the scheduler fills it
 }
 
 // New returns the directory of a cluster's tokens, cells and users.
 func New(secrets *auth.Secrets, users *auth.Users, ca *auth.CA) Directory {
-	return Directory{secrets, users, ca}
+	return Directory{secrets, users, ca, &app.ForkIndex{}}
 }
 
 // Caller returns the user with a name, which may be app.AdminName.
@@ -35,13 +37,15 @@ func (d Directory) Caller(name string) (app.Principal, bool) {
 // Account returns the user or named token with a name, which may be app.AdminName, or the zero value.
 func (d Directory) Account(name string) app.Account {
 	if name == app.AdminName {
-		return app.Account{Principal: app.AdminToken(), BeforeIDs: true}
+		admin := app.Account{Principal: app.AdminToken(), BeforeIDs: true}
+		admin.Forks = d.Forks
+		return admin
 	}
 	if t, isToken := d.users.FindToken(name); isToken && t.FullName() == name {
 		return app.Account{Principal: t.Principal(d.Account(t.User).Principal, time.Now()), CreatedAt: t.CreatedAt}
 	}
 	user, _ := d.users.Find(name)
-	return toAccount(user)
+	return d.toAccount(user)
 }
 
 // IsDamaged reports whether a user's record can't be read.
@@ -112,7 +116,7 @@ func (d Directory) PlanChange(name string, r api.UserChange) (app.Account, api.U
 		return app.Account{}, api.UserStatus{}, fmt.Errorf("user %.100q %w", name, app.ErrNotFound)
 	}
 	if r.Rights == nil {
-		return toAccount(user), userStatus(user), nil
+		return d.toAccount(user), userStatus(user), nil
 	}
 
 	role := cmp.Or(app.Role(r.Rights.Role), user.Role)
@@ -121,7 +125,7 @@ func (d Directory) PlanChange(name string, r api.UserChange) (app.Account, api.U
 		projects = user.Projects
 	}
 	user, err := user.WithRights(role, projects)
-	return toAccount(user), userStatus(user), err
+	return d.toAccount(user), userStatus(user), err
 }
 
 func (d Directory) ChangeUser(name string, r api.UserChange) (api.NewUser, error) {
@@ -150,14 +154,14 @@ func (d Directory) RemoveUser(name string) error { return d.users.Remove(name) }
 
 func (d Directory) Login(name, password string) (app.Principal, error) {
 	user, err := d.users.Login(name, password)
-	return toCaller(user), err
+	return d.toCaller(user), err
 }
 
 func (d Directory) UserByToken(token string) (app.Principal, error) {
 	user, err := d.users.ByToken(token)
 	t, isNamed := d.users.TokenBySecret(token)
 	if !isNamed {
-		return toCaller(user), err
+		return d.toCaller(user), err
 	}
 
 	who, works := d.Caller(t.FullName())
@@ -204,7 +208,7 @@ func (d Directory) Invite(r api.InvitationRequest) (api.Invitation, error) {
 
 func (d Directory) Invited(code string) (app.Principal, error) {
 	user, err := d.users.Invited(code)
-	return toCaller(user), err
+	return d.toCaller(user), err
 }
 
 func (d Directory) AcceptInvitation(r api.Acceptance) (api.NewUser, error) {
@@ -235,10 +239,10 @@ func (d Directory) RemoveNamedToken(id string) error { return d.users.RemoveToke
 // AdminToken returns the admin token, with the hash of the CA.
 func (d Directory) AdminToken() string { return d.fullToken(d.secrets.Admin()) }
 
-func toCaller(u auth.User) app.Principal {
-	return app.Principal{ID: u.ID, Name: u.Name, Role: u.Role, Projects: u.Projects, CredentialsSince: u.Changed}
+func (d Directory) toCaller(u auth.User) app.Principal {
+	return app.Principal{ID: u.ID, Name: u.Name, Role: u.Role, Projects: u.Projects, CredentialsSince: u.Changed, Forks: d.Forks}
 }
 
-func toAccount(u auth.User) app.Account {
-	return app.Account{Principal: toCaller(u), CreatedAt: u.Created, BeforeIDs: u.BeforeIDs}
+func (d Directory) toAccount(u auth.User) app.Account {
+	return app.Account{Principal: d.toCaller(u), CreatedAt: u.Created, BeforeIDs: u.BeforeIDs}
 }

@@ -94,3 +94,14 @@ func (l *portList) Set(s string) error {
 	}
 	return nil
 }
+
+// ParseAppCommand parses APP=COMMAND, where COMMAND is for the container's shell.
+func ParseAppCommand(text string) (app.AppCommand, error) {
+	name, script, _ := strings.Cut(text, "=")
+	if strings.TrimSpace(script) == "" {
+		return app.AppCommand{}, errors.New("use APP=COMMAND, such as web=./script.sh")
+	}
+
+	c := app.AppCommand{App: name, Command: app.ShellHook(script).Command}
+	return c, c.Validate()
+}

@@ -34,7 +34,7 @@ func (l *leader) checkRestore(ctx context.Context, now, earlier app.App) error {
 		l.images.CheckKept(ctx, earlier))
 }
 
-// serveDeploys lets deploys use the API until ctx or the term ends. stop interrupts them, and waits for that.
+// serveDeploys lets deploys and forks use the API until ctx or the term ends. stop interrupts them, and waits for that.
 func (l *leader) serveDeploys(ctx context.Context, api http.Handler) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	unwatch := context.AfterFunc(l.store.Term(), cancel)
@@ -43,6 +43,7 @@ func (l *leader) serveDeploys(ctx context.Context, api http.Handler) (stop func(
 		l.cancelBuildsOfDeploys(ctx)
 		l.deploys.Serve(ctx, api)
 	})
+	serving.Go(func() { l.forks.Serve(ctx, api) })
 	return func() { unwatch(); cancel(); serving.Wait() }
 }
 

@@ -30,6 +30,7 @@ import (
 	"lattice/node/leader/alerts"
 	"lattice/node/leader/catalogs"
 	"lattice/node/leader/deploys"
+	"lattice/node/leader/forks"
 	"lattice/node/leader/images"
 	"lattice/node/leader/owners"
 	"lattice/node/leader/push"
@@ -96,6 +97,7 @@ type leader struct {
 	catalogs     *catalogs.Set
 	owners       *owners.Keeper
 	services     *services.Manager
+	forks        *forks.Manager
 
 	cloudFoundry atomic.Pointer[cloudfoundry.Server] // nil: off, or not started yet
 
@@ -147,6 +149,7 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 		Joined:            l.joinedCells(),
 		EditedProjects:    l.editedProjects,
 		Rights:            l.directory.Resolve,
+		Forks:             l.directory.Forks,
 		DefaultEgress:     l.defaultEgress,
 		Placement:         placement.Options{Pack: cfg.Pack, MaxStarts: cfg.MaxStarts, MaxStartsPerCell: cfg.MaxStartsPerCell},
 		Overcommit:        cfg.Overcommit,
@@ -185,6 +188,9 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 		return nil, err
 	}
 	if err := l.openDeploys(); err != nil {
+		return nil, err
+	}
+	if err := l.openForks(); err != nil {
 		return nil, err
 	}
 
@@ -345,6 +351,7 @@ func (l *leader) serveAPI(ctx context.Context) error {
 		Events: l.journal, Routes: routesAPI{l}, CellRouters: routersAPI{l}, Doctor: doctorAPI{l}, Log: log, Done: streams,
 		Brains: brainsAPI{l}, Users: usersAPI{l.directory, l}, Logins: l.logins, MetricsHistory: l.history, Web: web.Handler(),
 		Deploys: l.deploys, VolumeFailovers: l.sched.Volumes(), Backups: l.backups, Uploads: l.pushes, Settings: settingsAPI{l},
+		Forks: l.forks, ForkIndex: l.directory.Forks,
 	}))
 	defer l.serveDeploys(ctx, handler)()
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"lattice/app"
+	"lattice/node/leader/forks"
 )
 
 // The functions in this file ask app.Mounts. They are called below the API, so that SSH, cf and deploys get the same answers.
@@ -12,8 +13,8 @@ import (
 // checkEntry returns an error unless the principal of ctx may run a as the app, task or schedule with a name.
 func (l *leader) checkEntry(ctx context.Context, name string, a app.App) error {
 	who := app.PrincipalFromContext(ctx)
-	if who.IsAdmin() {
-		return nil
+	if err := forks.CheckEntry(ctx, l.sched, app.ProjectOf(name)); err != nil || who.IsAdmin() {
+		return err
 	}
 	a.Name = name
 	return l.sched.Mounts(app.ProjectOf(name)).CheckEntry(who, &a)

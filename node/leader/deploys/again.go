@@ -30,11 +30,7 @@ func (r *Runner) ChangeVariables(who app.Principal, project string, change app.V
 
 	started := []app.Deploy{}
 	for _, release := range affectedBy(change, current) {
-		d, _, err := r.start(Request{
-			Project: project, Name: release.Name, User: who.Name, UserID: who.ID, Trigger: app.TriggerVariables,
-			Subject: "change " + strings.Join(change.Names(), ", "), Variables: change,
-			Tar: func(_ context.Context, w io.Writer) error { return tar.NewWriter(w).Close() },
-		})
+		d, _, err := r.start(variablesRequest(who, release.Deploy, change))
 		if err != nil {
 			return nil, err
 		}
@@ -45,6 +41,15 @@ func (r *Runner) ChangeVariables(who app.Principal, project string, change app.V
 		err = r.StoreVariables(who.Owner(), project, change)
 	}
 	return started, err
+}
+
+// variablesRequest asks to deploy the source of a release again.
+func variablesRequest(who app.Principal, release app.Deploy, change app.VariablesChange) Request {
+	return Request{
+		Project: release.Project, Name: release.Name, User: who.Name, UserID: who.ID, Trigger: app.TriggerVariables,
+		Subject: "change " + strings.Join(change.Names(), ", "), Variables: change,
+		Tar: func(_ context.Context, w io.Writer) error { return tar.NewWriter(w).Close() },
+	}
 }
 
 func (r *Runner) checkChange(who app.Principal, project string, change app.VariablesChange) error {
@@ -72,13 +77,18 @@ func (r *Runner) checkChange(who app.Principal, project string, change app.Varia
 
 // affectedBy returns the releases to make again. Of several sets, those that use none of the variables are left alone.
 func affectedBy(change app.VariablesChange, current []Release) []Release {
-	names := append(change.Names(), "*")
 	return slices.DeleteFunc(slices.Clone(current), func(r Release) bool {
 		if r.Source == nil || change.NoDeploy {
 			return true
 		}
-		return len(current) > 1 && !slices.ContainsFunc(r.Source.Variables, func(name string) bool { return slices.Contains(names, name) })
+		return len(current) > 1 && !r.uses(change)
 	})
+}
+
+// uses reports whether the source of r is known, and uses any of the variables.
+func (r Release) uses(change app.VariablesChange) bool {
+	names := append(change.Names(), "*")
+	return r.Source != nil && slices.ContainsFunc(r.Source.Variables, func(name string) bool { return slices.Contains(names, name) })
 }
 
 // sourceFor returns the source that d deploys again, or nil if d has its own. It is called in the turn of d, so that a

@@ -28,24 +28,27 @@ func (r *Runner) Purge(project string) error {
 		return app.Conflict("the project %s still has apps, which 'ltc list --project %[1]s' shows: remove them first", project)
 	}
 
-	_, hasVariables := r.variables.Get(project)
-	if len(all) == 0 && !hasVariables && !slices.Contains(r.variables.Damaged(), project) {
+	if !r.HasProject(project) {
 		return fmt.Errorf("variables or releases of the project %s %w", project, app.ErrNotFound)
 	}
 
 	for _, rec := range slices.Backward(all) { // the oldest first, because a rollback needs all later releases
-		err := r.records.Change(func(changes map[string]*record) error {
-			rows := table.Batch{}
-			if err := r.deleteContent(rows, rec.ID); err != nil {
-				return err
-			}
-			changes[rec.ID] = nil
-			r.store.along = rows
-			return nil
-		})
-		if err != nil {
+		if err := r.deleteRecord(rec.ID); err != nil {
 			return fmt.Errorf("delete the release %s: %w", rec.ID, err)
 		}
 	}
 	return r.variables.Delete(project)
+}
+
+// deleteRecord deletes a release with its output and content.
+func (r *Runner) deleteRecord(id string) error {
+	return r.records.Change(func(changes map[string]*record) error {
+		rows := table.Batch{}
+		if err := r.deleteContent(rows, id); err != nil {
+			return err
+		}
+		changes[id] = nil
+		r.store.along = rows
+		return nil
+	})
 }

@@ -1,0 +1,68 @@
+package client
+
+import (
+	"context"
+	"time"
+
+	"lattice/api"
+	"lattice/app"
+	"lattice/internal/backoff"
+)
+
+// Forks returns the forks, sorted by name.
+func (c *Client) Forks(ctx context.Context) ([]app.ForkStatus, error) {
+	all, err := call(ctx, c, api.ListForks, nil)
+	return all, c.explainOldBrain(ctx, err)
+}
+
+// Fork returns a fork, with its password if the caller is an editor.
+func (c *Client) Fork(ctx context.Context, name string) (app.ForkStatus, error) {
+	return call(ctx, c, api.GetFork.At(name), nil)
+}
+
+// CreateFork begins to fork a project. The result has the fork's name, which may differ from the request's.
+func (c *Client) CreateFork(ctx context.Context, parent string, r app.ForkRequest) (app.ForkStatus, error) {
+	f, err := call(ctx, c, api.CreateFork.At(parent), r)
+	return f, c.explainOldBrain(ctx, err)
+}
+
+// AwaitFork waits until a fork is ready or has failed, neither of which is an error. A fork that is being removed ends in
+// app.ErrNotFound. progress gets each new app.ForkStatus.Progress.
+func (c *Client) AwaitFork(ctx context.Context, name string, progress func(string)) (app.ForkStatus, error) {
+	const interval = 50 * time.Millisecond
+
+	for last := ""; ; {
+		f, err := c.Fork(ctx, name)
+		if err != nil || f.IsSettled() {
+			return f, err
+		}
+		if f.Progress != last && f.Progress != "" {
+			last = f.Progress
+			progress(last)
+		}
+		if !backoff.Sleep(ctx, interval) {
+			return f, ctx.Err()
+		}
+	}
+}
+
+// ChangeFork changes the settings of a fork.
+func (c *Client) ChangeFork(ctx context.Context, name string, change app.ForkChange) (app.ForkStatus, error) {
+	return call(ctx, c, api.ChangeFork.At(name), change)
+}
+
+// RefreshFork begins to replace a fork's data with its parent's.
+func (c *Client) RefreshFork(ctx context.Context, name string, source app.ForkSource) (app.ForkStatus, error) {
+	return call(ctx, c, api.RefreshFork.At(name), source)
+}
+
+// RemoveFork begins to remove a fork with its data.
+func (c *Client) RemoveFork(ctx context.Context, name string) error {
+	return send(ctx, c, api.RemoveFork.At(name), nil)
+}
+
+// ChangeForkSettings changes a project's settings for new forks.
+func (c *Client) ChangeForkSettings(ctx context.Context, project string, change app.ForkSettingsChange) (app.ForkSettings, error) {
+	s, err := call(ctx, c, api.ChangeForkSettings.At(project), change)
+	return s, c.explainOldBrain(ctx, err)
+}

@@ -1,0 +1,166 @@
+package fork
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"lattice/app"
+)
+
+// Rename returns the unique name that something of the parent has in the fork p. Names in other projects stay as they are.
+func Rename(p app.Project, full string) string {
+	if name, project := app.SplitName(full); name != "" && project == p.Fork.Parent {
+		return app.JoinName(name, p.Name)
+	}
+	return full
+}
+
+// RenameAll is Rename for a list, which it doesn't modify.
+func RenameAll(p app.Project, names []string) (all []string) {
+	for _, name := range names {
+		all = append(all, Rename(p, name))
+	}
+	return all
+}
+
+// SetName returns the name that a set of the parent's apps has in the fork p. Compose names its set after the project.
+func SetName(p app.Project, set string) string {
+	if set == p.Fork.Parent {
+		return p.Name
+	}
+	return set
+}
+
+// Derive returns the fork's version of an app of its parent, and what that lacks. Settings that were made by hand still count as such.
+func Derive(p app.Project, parent app.App) (_ app.App, leftOut []string) {
+	a, leftOut := Confine(p, renamed(p, parent))
+	a.AppStatus = app.AppStatus{Stopped: parent.Stopped, ServiceTemplate: parent.ServiceTemplate}
+	a.PlacementRules.Cell = "" // its data decides
+	if a.Global {
+		a.Global = false
+		a.Instances = 1
+	}
+
+	d := parent.LastDeclared()
+	declared, _ := Confine(p, renamed(p, app.App{Name: parent.Name, Spec: d.Spec, Scale: d.Scale, Routing: d.Routing}))
+	d.Spec = declared.Spec
+	d.Scale = declared.Scale
+	d.Routing = declared.Routing
+	d.Follow = app.Follow{}
+	a.Declared = &d
+	return a, leftOut
+}
+
+// renamed returns a with the fork's names in place of those that contain the parent's name.
+func renamed(p app.Project, a app.App) app.App {
+	parent := a
+	a.Name = Rename(p, a.Name)
+	a.ProcessOf = Rename(p, a.ProcessOf)
+	a.DataPeers = RenameAll(p, a.DataPeers)
+	a.PlacementRules.Avoid = RenameAll(p, a.PlacementRules.Avoid)
+	a.ApplySet = SetName(p, a.ApplySet)
+
+	networks := func(names []string) (all []string) {
+		for _, name := range names {
+			if strings.HasPrefix(name, p.Fork.Parent+"_") {
+				name = ownName(p, name)
+			}
+			all = append(all, name)
+		}
+		return all
+	}
+	a.Networks = networks(a.Networks)
+	a.AliasNetworks = maps.Clone(a.AliasNetworks)
+	for alias, names := range a.AliasNetworks {
+		a.AliasNetworks[alias] = networks(names)
+	}
+
+	a.Routes = slices.Clone(a.Routes)
+	for i, r := range a.Routes {
+		if r.Host == parent.DefaultHost(0) || r.Host == parent.DefaultHost(r.Port) {
+			a.Routes[i].Host = Host(p, r.Host)
+		}
+	}
+	return a
+}
+
+// WithVariables returns a with other values for those of the variables that it has. Like any setting that was made by hand, they
+// outlast deploys of files that have the parent's values.
+func WithVariables(a app.App, values map[string]string) app.App {
+	a.Env = maps.Clone(a.Env)
+	for name := range a.Env {
+		if value, differs := values[name]; differs {
+			a.Env[name] = value
+		}
+	}
+	return a
+}
+
+// Service returns the fork's version of a service of its parent. A service outside the project loses its credentials, and isOwn is false.
+func Service(p app.Project, s app.ServiceSpec) (_ app.ServiceSpec, isOwn bool) {
+	isOwn = s.App != "" || len(s.Credentials) == 0
+	credentials := map[string]json.RawMessage{}
+	for name, value := range s.Credentials {
+		own := OwnHosts(p, string(value))
+		isOwn = isOwn || own != string(value)
+		credentials[name] = json.RawMessage(own)
+	}
+
+	s.Credentials = credentials
+	if !isOwn {
+		s.Credentials = nil
+	}
+	return s, isOwn
+}
+
+// ForScrub returns the apps that commands need, which are their own and their dependencies, without routes. The error is an ErrInvalid if
+// an app is missing.
+func ForScrub(p app.Project, apps []app.App, commands []app.AppCommand) (needed []app.App, err error) {
+	add := func(wanted func(app.App) bool) bool {
+		i := slices.IndexFunc(apps, wanted)
+		if i >= 0 && !slices.ContainsFunc(needed, wanted) {
+			a := apps[i]
+			a.Routes = nil
+			a.NoRoutes = true
+			a.NoEgress = true
+			a.Stopped = false
+			a.Instances = max(a.Instances, 1)
+			needed = append(needed, a)
+		}
+		return i >= 0
+	}
+
+	for _, c := range commands {
+		if !add(func(a app.App) bool { return a.Name == app.JoinName(c.App, p.Name) }) {
+			return nil, app.Invalid("%s has no app %s, which should scrub the data of its forks: "+
+				"change that with 'ltc fork settings %[1]s --scrub APP=COMMAND'", p.Fork.Parent, c.App)
+		}
+	}
+	for i := 0; i < len(needed); i++ {
+		user := needed[i]
+		for _, name := range user.Dependencies() {
+			add(func(a app.App) bool { return a.Name == name })
+		}
+		for _, d := range user.Origin.DependsOn {
+			add(func(a app.App) bool { return a.ServiceName() == d.Service })
+		}
+	}
+	return needed, nil
+}
+
+// AddressNotes warns of the variables of a fork's apps that have a URL at one of its parent's public hosts. The fork can't connect there,
+// but its visitors' browsers can.
+func AddressNotes(p app.Project, apps []app.App, hosts []string) (notes []string) {
+	for _, a := range apps {
+		for _, name := range slices.Sorted(maps.Keys(a.Env)) {
+			if slices.ContainsFunc(hosts, func(host string) bool { return strings.Contains(a.Env[name], "//"+host) }) {
+				notes = append(notes, fmt.Sprintf("the variable %s of %s has an address of %s, and may send visitors there: "+
+					"give new forks another value with 'ltc fork settings %[3]s --env %[1]s=VALUE'", name, a.Name, p.Fork.Parent))
+			}
+		}
+	}
+	return notes
+}

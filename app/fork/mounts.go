@@ -1,0 +1,144 @@
+package fork
+
+import (
+	"cmp"
+	"path"
+	"slices"
+	"strings"
+
+	"lattice/app"
+)
+
+// A fork mounts nothing but its own volumes. Even a read-only directory could hold the socket of the parent's database.
+
+// PlanData returns the data that the fork p gets from its parent's apps. The volumes in it may not exist yet. skip is
+// app.ForkSettings.Skip.
+func PlanData(p app.Project, apps []app.App, skip []string) (all []app.ForkedData) {
+	var found []app.ForkedData
+	for _, a := range apps {
+		for index := range max(a.Instances, 1) {
+			for _, d := range a.Data(index) {
+				if d.Kind == app.DataVolume {
+					d.Path = "/"
+				}
+				if !belongsToMachine(d) && !isSkipped(d, skip) {
+					d.Mount.Files = "" // viewers may not see it
+					found = append(found, app.ForkedData{From: d, App: a.Name, To: volumeFor(p, d), File: d.Mount.Grant.File})
+				}
+			}
+		}
+	}
+
+	slices.SortStableFunc(found, func(a, b app.ForkedData) int { return len(a.From.Path) - len(b.From.Path) })
+	for _, d := range found {
+		if !slices.ContainsFunc(all, func(outer app.ForkedData) bool { return outer.From.Overlaps(d.From) }) {
+			all = append(all, d)
+		}
+	}
+	return all
+}
+
+// belongsToMachine reports whether d is a part of the operating system, of which a copy would be useless.
+func belongsToMachine(d app.Data) bool {
+	isIn := func(dir string) bool { return app.IsWithin(d.Path, dir) }
+	isSystem := d.Path == "/" || slices.ContainsFunc([]string{"/dev", "/run", "/var/run"}, isIn)
+
+	d.Mount.ReadOnly = false
+	return d.Kind == app.DataHostPath && !d.Mount.IsGranted() && (isSystem || !d.Writable())
+}
+
+func isSkipped(d app.Data, skip []string) bool {
+	names := []string{d.Mount.Source, d.Mount.ComposeName, d.Mount.CopyOf}
+	if d.Kind == app.DataVolume {
+		names = append(names, d.Volume.Name, d.Volume.String())
+	}
+	if d.Mount.IsGranted() {
+		names = append(names, "."+strings.TrimPrefix(d.Path, d.Mount.Grant.Dir))
+	}
+	return slices.ContainsFunc(skip, func(name string) bool { return slices.Contains(names, name) })
+}
+
+// volumeFor returns the volume that the fork p has in place of d.
+func volumeFor(p app.Project, d app.Data) app.VolumeKey {
+	key := d.Volume
+	switch {
+	case d.Kind != app.DataVolume:
+		key.Name = Label(path.Base(d.Path), "-"+digest(d.String()))
+	case !key.IsShared():
+		key.App = Rename(p, key.App)
+		return key
+	case key.Project != p.Name && key.Project != p.Fork.Parent:
+		key.Name = Label(key.Name, "-"+digest(key.String()))
+	}
+
+	key.Project = p.Name
+	return key
+}
+
+func (c *confinement) mounts() {
+	var volumes []app.Volume
+	for _, v := range c.app.Volumes {
+		if v.Source == app.NoVolume {
+			volumes = append(volumes, v)
+			continue
+		}
+
+		switch d := v.Data(c.app.Name, 0); {
+		case belongsToMachine(d):
+			c.leaveOut("the mount %s", d)
+			continue
+		case d.Kind != app.DataVolume:
+			c.leaveOut("the original %s", d)
+			v = c.copyOf(d)
+		case v.Shared && d.Volume.Project != c.project.Name:
+			c.leaveOut("the original volume %s", d.Volume)
+			v.Source = volumeFor(c.project, d).Name
+		}
+
+		if v.ComposeName != "" { // other projects find volumes by this name
+			v.ComposeName = ownName(c.project, v.ComposeName)
+		}
+		volumes = append(volumes, v)
+	}
+
+	if c.app.HasGrants() { // the directory has tied the app to its cell
+		c.app.PlacementRules.Cell = ""
+	}
+	c.app.Volumes = volumes
+	c.keepSizeLimits()
+}
+
+// copyOf returns the mount of the fork's copy of a directory or file. Without a copy, the volume starts empty.
+func (c *confinement) copyOf(d app.Data) app.Volume {
+	v := app.Volume{Source: volumeFor(c.project, d).Name, Path: d.Mount.Path, ReadOnly: d.Mount.ReadOnly, Shared: true, NoCopy: true}
+	for _, outer := range c.project.Fork.Data {
+		if !outer.From.Overlaps(d) || !app.IsWithin(d.Path, outer.From.Path) {
+			continue
+		}
+
+		v.Source = outer.To.Name
+		v.Subpath = strings.TrimPrefix(strings.TrimPrefix(d.Path, outer.From.Path), "/")
+		if outer.File {
+			v.Subpath = path.Join(app.SingleFileDir, path.Base(d.Path))
+		}
+	}
+	return v
+}
+
+// keepSizeLimits drops the app's other volume settings, and those of volumes that it no longer names.
+func (c *confinement) keepSizeLimits() {
+	limits := map[string]app.VolumeSettings{}
+	for source, s := range c.app.VolumeSettings {
+		if strings.Contains(source, ".") {
+			source = volumeFor(c.project, app.Volume{Source: source, Shared: true}.Data(c.app.Name, 0)).Name
+		}
+		if *cmp.Or(s.SizeMB, new(0)) > 0 {
+			limits[source] = app.VolumeSettings{SizeMB: s.SizeMB}
+		}
+	}
+
+	c.app.VolumeSettings = nil
+	if len(limits) > 0 {
+		c.app.VolumeSettings = limits
+	}
+}

@@ -1,0 +1,131 @@
+package deploys
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"lattice/app"
+	"lattice/app/fork"
+	"lattice/internal/table"
+)
+
+// HasProject reports whether a project has variables or releases.
+func (r *Runner) HasProject(project string) bool {
+	_, hasVariables := r.variables.Get(project)
+	return hasVariables || slices.Contains(r.variables.Damaged(), project) || len(r.recordsOf(project)) > 0
+}
+
+// CancelAll cancels the deploys of a project, and waits until they have ended.
+func (r *Runner) CancelAll(ctx context.Context, project string) error {
+	all := r.Deploys(project)
+	for _, d := range all {
+		_ = r.Cancel(app.System(), d.ID) // most have ended
+	}
+	for _, d := range all {
+		if _, err := r.await(ctx, d.ID); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// await returns a deploy once it has ended.
+func (r *Runner) await(ctx context.Context, id string) (app.Deploy, error) {
+	if _, l, _ := r.find(id); l != nil {
+		select {
+		case <-l.done:
+		case <-ctx.Done():
+		}
+	}
+	d, _ := r.Deploy(id)
+	return d, ctx.Err()
+}
+
+// Fork gives the new fork p, whose apps exist, its parent's variables and current releases. If values has variables that differ, it
+// deploys the sources again for the user of ctx, and keeps no release with the parent's values.
+func (r *Runner) Fork(ctx context.Context, p app.Project, values map[string]string) error {
+	who := app.PrincipalFromContext(ctx)
+	change := app.VariablesChange{Set: values}
+	if p.Fork.Source.Empty {
+		return r.StoreVariables(who.Owner(), p.Name, change)
+	}
+
+	vars, damaged := r.Variables(p.Fork.Parent)
+	current, err := r.Current(p.Fork.Parent)
+	if err := cmp.Or(damaged, err); err != nil {
+		return err
+	}
+	err = r.editVariables(p.Name, "", func(app.ProjectVariables) (app.ProjectVariables, error) {
+		return forkVariables(p, vars, values).With(change, who.Owner(), time.Now().UTC()), nil
+	})
+
+	for _, release := range slices.Backward(current) {
+		if err != nil {
+			break
+		}
+
+		var first record
+		first, err = r.forkRelease(p, who, release)
+		if err == nil && len(values) > 0 && release.uses(change) {
+			err = r.replaceRelease(ctx, first, change)
+		}
+	}
+	return err
+}
+
+// forkVariables returns the parent's variables for the fork p, without the remembered values of those that differ.
+func forkVariables(p app.Project, parent app.ProjectVariables, differing map[string]string) app.ProjectVariables {
+	vars := parent.Clone()
+	clear(vars.Remembered)
+	for set, remembered := range parent.Clone().Remembered {
+		remembered.Values = slices.DeleteFunc(remembered.Values, func(v app.Variable) bool {
+			_, differs := differing[v.Name]
+			return differs
+		})
+		vars.Remembered[fork.SetName(p, set)] = remembered
+	}
+	return vars
+}
+
+// forkRelease records a release of the parent as the first of its set in the fork p.
+func (r *Runner) forkRelease(p app.Project, who app.Principal, parent Release) (record, error) {
+	rec := record{Deploy: newDeploy(Request{
+		Project: p.Name, Name: fork.SetName(p, parent.Name), User: who.Name, UserID: who.ID, Trigger: app.TriggerFork,
+		Commit: parent.Commit, Subject: fmt.Sprintf("release %d of %s", parent.Number, parent.Project),
+	})}
+	rec.State = app.DeploySucceeded
+	rec.EndedAt = rec.CreatedAt
+	for _, a := range parent.Resolved {
+		rec.Members = append(rec.Members, fork.Rename(p, a.Name))
+	}
+	rec.Apps = rec.Members
+
+	var c content
+	if parent.Source != nil {
+		c.source = new(*parent.Source)
+		c.source.Set = fork.SetName(p, c.source.Set)
+		c.source.App = fork.Rename(p, c.source.App)
+		c.source.Apps = map[string]app.AppInputs{}
+		for name, inputs := range parent.Source.Apps {
+			c.source.Apps[fork.Rename(p, name)] = inputs
+		}
+		rec.SourceDigest = digestOf(c.source)
+	}
+
+	rows := table.Batch{}
+	c = r.resolve(&rec, c)
+	rec.Bytes = c.addTo(rows, rec.ID)
+	return rec, r.save(&rec, &output{}, rows)
+}
+
+// replaceRelease deploys the source of a fork's first release with other variables, and deletes that release.
+func (r *Runner) replaceRelease(ctx context.Context, first record, change app.VariablesChange) error {
+	_, err := r.Run(ctx, variablesRequest(app.PrincipalFromContext(ctx), first.Deploy, change), nil)
+	if err != nil {
+		return fmt.Errorf("deploy %s with the variables for forks: %w", first.Name, err)
+	}
+	return r.deleteRecord(first.ID)
+}

@@ -1,0 +1,471 @@
+package forks
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"time"
+
+	"lattice/app"
+	"lattice/app/fork"
+)
+
+// failedTTL is how long the record of a fork that couldn't be created says why.
+const failedTTL = time.Hour
+
+// An order is what a request to create or refresh a fork has been checked against. The parent may change while the job runs.
+type order struct {
+	project   app.Project // the fork, with the source and the data that it should get
+	parent    app.Project
+	apps      []app.App // of the parent
+	variables map[string]string
+	progress  func(string)
+}
+
+// Create implements server.Forks. A fork that couldn't be created keeps only its error, and can be created again.
+func (m *Manager) Create(ctx context.Context, parent string, r app.ForkRequest) (app.ForkStatus, error) {
+	who := app.PrincipalFromContext(ctx)
+	name, err := fork.Name(who, parent, r.Name)
+	if err := cmp.Or(who.CheckEdit(parent), err, validate(r)); err != nil {
+		return app.ForkStatus{}, err
+	}
+
+	rec := record{Password: newPassword(), StoreID: m.cfg.StoreID}
+	r.Name = name
+	o, err := m.prepare(ctx, newProject(m.cfg.Scheduler.Project(parent), who, r, rec.Password, time.Now().UTC()))
+	if err == nil {
+		err = m.makeWay(ctx, parent, name)
+	}
+	if err == nil {
+		err = m.lock(ctx)
+	}
+	if err != nil {
+		return app.ForkStatus{}, err
+	}
+	defer m.requests.Unlock()
+
+	if err := m.cfg.Scheduler.AddFork(o.project); err != nil {
+		return app.ForkStatus{}, err
+	}
+	stored := m.records.Put(name, rec)
+	m.begin(who, name, func(ctx context.Context, progress func(string)) error {
+		if stored != nil {
+			return stored
+		}
+		o.progress = progress
+		return m.create(ctx, o)
+	})
+	return m.Get(ctx, name)
+}
+
+func validate(r app.ForkRequest) error {
+	purposes := []app.ForkPurpose{"", app.ForkManual, app.ForkPreview, app.ForkRehearsal, app.ForkDrill}
+	if !slices.Contains(purposes, r.Purpose) {
+		return app.Invalid("unknown purpose %.50q of a fork: use fork, preview, rehearsal or drill", r.Purpose)
+	}
+	if (r.Branch != "") != (r.Purpose == app.ForkPreview) || len(r.Branch) > app.MaxHostBytes {
+		return app.Invalid("only previews have a branch, and they need one of at most %d characters", app.MaxHostBytes)
+	}
+	return cmp.Or(r.Source.Validate(), r.ForkChange.Validate())
+}
+
+// newProject returns the settings of a new fork.
+func newProject(parent app.Project, who app.Principal, r app.ForkRequest, password string, now time.Time) app.Project {
+	p := app.Project{Name: r.Name, SleepAfter: app.Duration(app.DefaultForkSleep)}
+	p.VolumeSettings.SizeMB = parent.VolumeSettings.SizeMB
+	p.Fork = &app.Fork{
+		Parent: parent.Name, Purpose: cmp.Or(r.Purpose, app.ForkManual), Branch: r.Branch, User: who.Name, Source: r.Source,
+		State: app.ForkCreating, CreatedAt: now,
+	}
+
+	usual := fork.Egress(&app.Egress{Allow: parent.Forks.Allow}, parent.Egress)
+	applyChange(&p, app.ForkChange{
+		TTL: cmp.Or(r.TTL, new(app.Duration(app.DefaultForkTTL))), Public: cmp.Or(r.Public, new(false)), Allow: cmp.Or(r.Allow, &usual.Allow),
+	}, password, now)
+	return p
+}
+
+// prepare returns the order for a fork, or why the principal of ctx can't have it. It modifies p.Fork, and stores nothing.
+func (m *Manager) prepare(ctx context.Context, p app.Project) (o order, err error) {
+	o = order{project: p, parent: m.parentOf(p), apps: m.appsIn(p.Fork.Parent)}
+	if err := m.cfg.Scheduler.RequireProtocol(app.Protocol6, "forking a project"); err != nil {
+		return o, err
+	}
+	if o.parent.Fork != nil {
+		return o, app.Invalid("%s is a fork itself: fork its parent %s instead", o.parent.Name, o.parent.Fork.Parent)
+	}
+	if len(o.apps) == 0 && !p.Fork.Source.Empty {
+		return o, app.Invalid("the project %.100s has no apps to fork: choose one of those in 'ltc project list'", o.parent.Name)
+	}
+	if o.variables, err = m.variablesFor(o.parent); err != nil || p.Fork.Source.Empty {
+		return o, err
+	}
+
+	for _, a := range o.apps {
+		if r := a.Rollout; r != nil && !r.Ended() && r.Strategy == app.Canary {
+			return o, app.Conflict("%s runs two versions: fork it after 'ltc promote %[1]s' or 'ltc rollback %[1]s'", a.Name)
+		}
+	}
+
+	p.Fork.Data = fork.PlanData(p, o.apps, o.parent.Forks.Skip)
+	apps, _ := o.derive()
+	_, err = fork.ForScrub(p, apps, o.scrubCommands())
+	if err := cmp.Or(fork.CheckAccess(app.PrincipalFromContext(ctx), o.parent, p.Fork.Data), err); err != nil {
+		return o, err
+	}
+	return o, m.cfg.Data.CheckFork(ctx, p)
+}
+
+// makeWay returns an error unless the name is free, after it has removed a fork that has never worked.
+func (m *Manager) makeWay(ctx context.Context, parent, name string) error {
+	const patience = 20 * time.Second
+
+	rec, _ := m.records.Get(name)
+	switch f := m.cfg.Scheduler.Project(name).Fork; {
+	case f == nil || f.Parent != parent:
+	case f.State == app.ForkRemoving, f.State == app.ForkFailed && !rec.Complete:
+		waiting, cancel := context.WithTimeout(ctx, patience)
+		defer cancel()
+
+		_ = m.Remove(waiting, name, "to be created again") // it may be gone already
+		if _, err := m.Await(waiting, name, func(string) {}); !errors.Is(err, app.ErrNotFound) {
+			return app.Conflict("an earlier fork called %s is still being removed: choose another name, or see 'ltc fork show %[1]s'", name)
+		}
+	default:
+		return fmt.Errorf("the fork %s %w: 'ltc fork refresh %[1]s' gives it new data", name, app.ErrExists)
+	}
+
+	if m.cfg.Deploys.HasProject(name) || m.cfg.Services.HasProject(name) {
+		return fmt.Errorf("the project %s %w: choose another name for the fork", name, app.ErrExists)
+	}
+	return m.cfg.CheckUnused(ctx, parent, name)
+}
+
+// derive returns the fork's versions of the parent's apps.
+func (o order) derive() (apps []app.App, leftOut []string) {
+	for _, original := range o.apps {
+		a, lost := fork.Derive(o.project, original)
+		if o.project.Fork.Source.Empty && !a.IsService() {
+			continue
+		}
+		apps = append(apps, a)
+		leftOut = append(leftOut, lost...)
+	}
+	return apps, leftOut
+}
+
+func (o order) scrubCommands() []app.AppCommand {
+	if !o.project.Fork.Source.HasData() {
+		return nil
+	}
+	return o.parent.Forks.Scrub
+}
+
+func (m *Manager) create(ctx context.Context, o order) error {
+	name := o.project.Name
+	lostServices, err := m.copySecrets(ctx, o)
+	if err == nil {
+		o.project, err = m.copyData(ctx, o)
+	}
+	if err != nil {
+		return err
+	}
+
+	apps, leftOut := o.derive()
+	if apps, err = m.cfg.Services.Fork(ctx, o.project, apps); err != nil {
+		return err
+	}
+	if err := m.cfg.Images.Fork(o.project, apps); err != nil {
+		return err
+	}
+	if err := m.scrub(ctx, o, apps); err != nil {
+		return err
+	}
+	if err := m.install(ctx, name, apps); err != nil {
+		return err
+	}
+
+	leftOut = slices.Concat(leftOut, lostServices, m.leftOutOfProject(o.parent))
+	o.project, err = m.edit(name, func(p *app.Project) {
+		p.Fork.State = app.ForkStarting
+		p.Fork.LeftOut = leftOut
+	})
+	if err == nil {
+		err = m.copyReleases(ctx, o)
+	}
+	if err != nil {
+		return err
+	}
+	return m.finish(ctx, o, apps)
+}
+
+// copySecrets gives the fork the parent's secrets and services, and returns the services that lose their credentials.
+func (m *Manager) copySecrets(ctx context.Context, o order) (leftOut []string, err error) {
+	for _, s := range m.cfg.Scheduler.Secrets() {
+		name := fork.Rename(o.project, s.Name)
+		if _, missing := m.cfg.Scheduler.NewestSecret(name); missing == nil || name == s.Name || o.project.Fork.Source.Empty {
+			continue
+		}
+
+		stored, err := m.cfg.Scheduler.NewestSecret(s.Name)
+		content, damaged := m.cfg.SecretsKey.Decrypt(stored.Encrypted, s.Name)
+		if err := cmp.Or(err, damaged); err != nil {
+			return nil, fmt.Errorf("read the secret %s: %w", s.Name, err)
+		}
+
+		var spec app.ServiceSpec
+		if service, ok := app.SecretService(s.Name); ok && json.Unmarshal(content, &spec) == nil {
+			own, isOwn := fork.Service(o.project, spec)
+			content, _ = json.Marshal(own) // it has just been decoded
+			if !isOwn {
+				leftOut = append(leftOut, "the credentials of the outside service "+service)
+			}
+		} else {
+			content = []byte(fork.OwnHosts(o.project, string(content)))
+		}
+
+		if _, err := m.cfg.Secrets.SetSecret(ctx, name, content, false); err != nil {
+			return nil, fmt.Errorf("copy the secret %s: %w", s.Name, err)
+		}
+	}
+	return leftOut, nil
+}
+
+// errNotCopied means that a fork's volumes are as they were.
+var errNotCopied = errors.New("can't copy the data")
+
+// copyData gives the fork its volumes, and returns its project with the record of them.
+func (m *Manager) copyData(ctx context.Context, o order) (app.Project, error) {
+	o.progress("Copying the data")
+	copied, err := m.cfg.Data.Fork(ctx, o.project, o.progress)
+	if err != nil {
+		return o.project, fmt.Errorf("%w: %w", errNotCopied, err)
+	}
+
+	return m.edit(o.project.Name, func(p *app.Project) {
+		earlier := slices.DeleteFunc(slices.Clone(p.Fork.Data), func(old app.ForkedData) bool { // the fork keeps these volumes
+			return slices.ContainsFunc(copied.Data, func(d app.ForkedData) bool { return d.To == old.To })
+		})
+		p.Fork.Source = o.project.Fork.Source
+		p.Fork.Data = slices.Concat(earlier, copied.Data)
+		p.Fork.DataAt = copied.At
+		p.Fork.Notes = copied.Notes
+	})
+}
+
+// scrub runs the parent's commands for that in the parent's code, which has no routes and no outgoing connections meanwhile.
+func (m *Manager) scrub(ctx context.Context, o order, apps []app.App) error {
+	name := o.project.Name
+	needed, err := fork.ForScrub(o.project, apps, o.scrubCommands())
+	if err != nil || len(needed) == 0 {
+		return err
+	}
+
+	o.progress("Scrubbing the data")
+	if err := m.install(ctx, name, needed); err != nil {
+		return err
+	}
+	if err := m.start(ctx, name, needed); err != nil {
+		return fmt.Errorf("start the apps that scrub the data: %w", err)
+	}
+
+	commands := slices.Clone(o.scrubCommands())
+	for _, a := range needed { // a database may only have the result in memory
+		short, _ := app.SplitName(a.Name)
+		for _, h := range a.PreSnapshot {
+			commands = append(commands, app.AppCommand{App: short, Command: h.Command})
+		}
+	}
+	for _, c := range commands {
+		if err := m.Exec(ctx, name, c); err != nil {
+			return fmt.Errorf("scrub the data: %w", err)
+		}
+	}
+	return m.stop(ctx, name)
+}
+
+// install replaces the apps of a fork with stopped ones, and deletes their logs, which may quote data from before the scrub.
+func (m *Manager) install(ctx context.Context, name string, apps []app.App) error {
+	names := m.cfg.Scheduler.AppNames(name)
+	err := m.cfg.Scheduler.ReplaceForkApps(app.WithPrincipal(ctx, app.System()), name, apps)
+	for _, full := range append(names, m.cfg.Scheduler.AppNames(name)...) {
+		m.cfg.ForgetLogs(full)
+	}
+	return err
+}
+
+// copyReleases gives the fork its variables and its first releases. Its apps get the values for forks before they ever start.
+func (m *Manager) copyReleases(ctx context.Context, o order) error {
+	if len(o.variables) > 0 {
+		o.progress("Setting the variables")
+	}
+	if err := m.cfg.Deploys.Fork(ctx, o.project, o.variables); err != nil || len(o.variables) == 0 {
+		return err
+	}
+
+	var apps []app.App
+	for _, a := range m.appsIn(o.project.Name) {
+		if !a.IsService() { // its password is in its data
+			a = fork.WithVariables(a, o.variables)
+		}
+		apps = append(apps, a)
+	}
+	return m.install(ctx, o.project.Name, apps) // without the revisions that have the parent's values
+}
+
+// finish starts those of the apps that aren't stopped. A fork whose apps don't start stays, because they may only need a connection.
+func (m *Manager) finish(ctx context.Context, o order, apps []app.App) error {
+	name := o.project.Name
+	err := m.editRecord(name, func(rec *record) {
+		rec.Complete = true
+		rec.Apps = nil
+	})
+	if err != nil {
+		return err
+	}
+
+	notes := fork.AddressNotes(o.project, m.appsIn(name), m.publicHosts(o.parent.Name))
+	_, err = m.edit(name, func(p *app.Project) {
+		p.Fork.State = app.ForkStarting
+		p.Fork.Notes = slices.Concat(p.Fork.Notes, notes)
+	})
+	if err != nil {
+		return err
+	}
+
+	o.progress("Starting the apps")
+	return m.start(ctx, name, apps)
+}
+
+func (m *Manager) publicHosts(project string) (hosts []string) {
+	for _, s := range m.statusesIn(project) {
+		for _, text := range s.URLs {
+			if u, err := url.Parse(text); err == nil {
+				hosts = append(hosts, u.Hostname())
+			}
+		}
+	}
+	return hosts
+}
+
+func (m *Manager) leftOutOfProject(parent app.Project) (all []string) {
+	for _, s := range m.cfg.Scheduler.Schedules() {
+		if name, project := app.SplitName(s.Name); project == parent.Name {
+			all = append(all, "the schedule "+name)
+		}
+	}
+	for _, d := range m.cfg.Scheduler.LogDrains() {
+		if name, project := app.SplitName(d.Name); project == parent.Name {
+			all = append(all, "the log drain "+name)
+		}
+	}
+
+	for _, name := range parent.Forks.Skip {
+		all = append(all, "the data in "+name)
+	}
+	if parent.Follow.IsOn() {
+		all = append(all, "the project's automatic updates")
+	}
+	return all
+}
+
+// Refresh implements server.Forks. Volumes that the parent doesn't have stay as they are.
+func (m *Manager) Refresh(ctx context.Context, name string, source app.ForkSource) (app.ForkStatus, error) {
+	p, err := m.changeable(ctx, name)
+	if err := cmp.Or(err, source.Validate()); err != nil {
+		return app.ForkStatus{}, err
+	}
+	if p.Fork.Source.Empty || !source.HasData() {
+		return app.ForkStatus{}, app.Invalid("only a fork with its parent's secrets can be refreshed, and only with data: "+
+			"remove %s, and create it again", name)
+	}
+
+	before := p.Fork
+	p.Fork = new(*before)
+	p.Fork.Source = source
+	o, err := m.prepare(ctx, p)
+	if err == nil {
+		err = m.lock(ctx)
+	}
+	if err != nil {
+		return app.ForkStatus{}, err
+	}
+	defer m.requests.Unlock()
+
+	if err := cmp.Or(m.checkRefresh(name, before), m.cfg.Services.CheckRefresh(p)); err != nil {
+		return app.ForkStatus{}, err
+	}
+	_, err = m.edit(name, func(p *app.Project) {
+		p.Fork.State = app.ForkRefreshing
+		p.Fork.Error = ""
+	})
+	if err != nil {
+		return app.ForkStatus{}, err
+	}
+
+	m.begin(app.PrincipalFromContext(ctx), name, func(ctx context.Context, progress func(string)) error {
+		o.progress = progress
+		return m.refresh(ctx, o, before.IsOpen())
+	})
+	return m.Get(ctx, name)
+}
+
+func (m *Manager) checkRefresh(name string, seen *app.Fork) error {
+	rec, _ := m.records.Get(name)
+	isDeploying := slices.ContainsFunc(m.cfg.Deploys.Deploys(name), func(d app.Deploy) bool { return !d.Ended() })
+	switch {
+	case !seen.IsSettled() || isDeploying || m.cfg.Scheduler.Project(name).Fork != seen:
+		return app.Conflict("the fork %s is being changed: try again when that has ended", name)
+	case !rec.Complete:
+		return app.Conflict("the fork %s was never created: try again with 'ltc fork %s %[1]s'", name, seen.Parent)
+	}
+	return nil
+}
+
+// refresh takes the fork's apps away while it has data that isn't scrubbed. isScrubbed describes the data that it has so far.
+func (m *Manager) refresh(ctx context.Context, o order, isScrubbed bool) error {
+	name := o.project.Name
+	own, err := m.saveApps(name)
+	if err != nil {
+		return err
+	}
+
+	o.progress("Stopping the apps")
+	if err := m.stop(ctx, name); err != nil {
+		return err
+	}
+	if err := m.removeContainers(ctx, name); err != nil {
+		return err
+	}
+
+	o.project, err = m.copyData(ctx, o)
+	if err == nil && len(o.scrubCommands()) > 0 {
+		_, err = m.copySecrets(ctx, o) // the parent's code may need new ones
+	}
+	if err == nil {
+		parents, _ := o.derive()
+		err = m.scrub(ctx, o, parents)
+	}
+
+	hasFormerData := isScrubbed && errors.Is(err, errNotCopied) && ctx.Err() == nil
+	if err != nil && !hasFormerData {
+		return err
+	}
+	if err := m.install(ctx, name, own); err != nil {
+		return err
+	}
+	return errors.Join(err, m.finish(ctx, o, own))
+}
+
+// saveApps stores the apps of a fork in its record, unless an earlier refresh has left them there, and returns them.
+func (m *Manager) saveApps(name string) ([]app.App, error) {
+	if rec, _ := m.records.Get(name); rec.Apps != nil {
+		return rec.Apps, nil
+	}
+	apps := append([]app.App{}, m.appsIn(name)...)
+	return apps, m.editRecord(name, func(rec *record) { rec.Apps = apps })
+}

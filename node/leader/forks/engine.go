@@ -1,0 +1,163 @@
+package forks
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"lattice/api/client"
+	"lattice/api/server"
+	"lattice/app"
+	"lattice/app/fork"
+	"lattice/app/sessions"
+	"lattice/apply"
+	"lattice/internal/printable"
+	"lattice/internal/tail"
+	"lattice/scheduler"
+)
+
+const (
+	commandTimeout = time.Hour
+	maxOutputBytes = 2000 // of a failed command, for its error
+)
+
+// ownWorkKey marks the context of the Manager's own requests, which may enter a fork that isn't open.
+type ownWorkKey struct{}
+
+// CheckEntry is fork.CheckEntry for the principal of ctx, in any project.
+func CheckEntry(ctx context.Context, sched *scheduler.Scheduler, project string) error {
+	p := sched.Project(project)
+	if p.Fork == nil || ctx.Value(ownWorkKey{}) == project {
+		return nil
+	}
+	return fork.CheckEntry(app.PrincipalFromContext(ctx), p, sched.Project(p.Fork.Parent))
+}
+
+// start starts those of a fork's apps that aren't stopped in wanted, and waits until they work.
+func (m *Manager) start(ctx context.Context, name string, wanted []app.App) error {
+	apps := slices.DeleteFunc(m.statusesIn(name), func(s app.Status) bool {
+		return !slices.ContainsFunc(wanted, func(a app.App) bool { return a.Name == s.App.Name && a.DesiredInstances() > 0 })
+	})
+	return m.withEngine(ctx, name, func(e *apply.Engine) error {
+		return e.StartAndAwait(ctx, apply.ProjectContents{Name: name, Apps: apps})
+	})
+}
+
+func (m *Manager) stop(ctx context.Context, name string) error {
+	return m.withEngine(ctx, name, func(e *apply.Engine) error { return e.StopServices(ctx, m.statusesIn(name), nil) })
+}
+
+// withEngine calls use with a deploy engine that is an editor of the fork, and reaches the API in memory.
+func (m *Manager) withEngine(ctx context.Context, name string, use func(*apply.Engine) error) error {
+	ctx, cancel := context.WithCancel(context.WithValue(ctx, ownWorkKey{}, name))
+	defer cancel()
+
+	who := app.ProjectPrincipal(name)
+	who.Forks = m.cfg.Index
+	ln := pipeListener{ctx, cancel, make(chan net.Conn)}
+	srv := &http.Server{Handler: m.api, BaseContext: func(net.Listener) context.Context {
+		return server.WithInternalCaller(ctx, func() (app.Principal, error) { return who, nil })
+	}}
+	go func() { _ = srv.Serve(ln) }() // it only ends by being closed
+	defer srv.Close()
+
+	transport := &http.Transport{DialContext: ln.dial, DialTLSContext: ln.dial, DisableCompression: true}
+	defer transport.CloseIdleConnections()
+	brain, err := client.New(client.Config{URL: "https://brain.invalid", Transport: transport})
+	if err != nil {
+		return err
+	}
+	return use(&apply.Engine{Brain: brain, Progress: apply.Silent{}})
+}
+
+// A pipeListener is a net.Listener for connections within the process.
+type pipeListener struct {
+	open  context.Context
+	close context.CancelFunc
+	conns chan net.Conn
+}
+
+func (l pipeListener) dial(context.Context, string, string) (net.Conn, error) {
+	near, far := net.Pipe()
+	select {
+	case l.conns <- far:
+		return near, nil
+	case <-l.open.Done():
+		return nil, net.ErrClosed
+	}
+}
+
+func (l pipeListener) Accept() (net.Conn, error) {
+	select {
+	case c := <-l.conns:
+		return c, nil
+	case <-l.open.Done():
+		return nil, net.ErrClosed
+	}
+}
+
+func (l pipeListener) Close() error {
+	l.close()
+	return nil
+}
+
+func (l pipeListener) Addr() net.Addr { return &net.UnixAddr{Net: "pipe"} }
+
+// Exec runs a command in the first instance of a fork's app, or in all of them if each has its own volumes. The principal of ctx must be
+// an editor of the fork. If the command fails, the error has the end of its output.
+func (m *Manager) Exec(ctx context.Context, name string, c app.AppCommand) error {
+	ctx, cancel := context.WithTimeoutCause(context.WithValue(ctx, ownWorkKey{}, name), commandTimeout,
+		fmt.Errorf("it took more than %s", commandTimeout))
+	defer cancel()
+
+	s, err := m.cfg.Scheduler.Status(app.JoinName(c.App, name))
+	count := 1
+	if slices.ContainsFunc(s.App.NamedVolumes(), app.Volume.BelongsToInstance) {
+		count = max(s.App.Instances, 1)
+	}
+	for index := 0; index < count && err == nil; index++ {
+		err = m.execIn(ctx, s.App.Name, index, c.Command)
+	}
+	if err != nil {
+		return fmt.Errorf("the command in %s has failed: %w", c.App, err)
+	}
+	return nil
+}
+
+func (m *Manager) execIn(ctx context.Context, name string, index int, command []string) error {
+	in, err := m.cfg.Sessions.FindInstance(name, index)
+	if err != nil {
+		return err
+	}
+	request := sessions.Request{Kind: sessions.KindExec, Command: command}
+	conn, err := m.cfg.Sessions.Open(ctx, ctx, sessions.Spec{Actor: app.ActorFromContext(ctx), Target: in, Request: request})
+	if err != nil {
+		return err
+	}
+	defer conn.Abort()
+	defer context.AfterFunc(ctx, conn.Abort)()
+
+	output := tail.Buffer{Max: maxOutputBytes}
+	for {
+		channel, data, err := conn.Receive()
+		switch {
+		case err != nil:
+			return cmp.Or(context.Cause(ctx), err)
+		case channel == sessions.ChanStdout, channel == sessions.ChanStderr:
+			_, _ = output.Write(data) // it can't fail
+		case channel == sessions.ChanEnd:
+			var end sessions.End
+			if err := json.Unmarshal(data, &end); err != nil || end.Code == 0 {
+				_ = conn.Close() // the session is over
+				return err
+			}
+			return fmt.Errorf("exit code %d: %s", end.Code, cmp.Or(printable.Text(strings.TrimSpace(output.String())), end.Reason, "no output"))
+		}
+	}
+}

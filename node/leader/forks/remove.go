@@ -1,0 +1,137 @@
+package forks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"lattice/app"
+	"lattice/internal/backoff"
+)
+
+// Remove implements server.Forks. reason ends the sentence "the fork was removed …" in the event.
+func (m *Manager) Remove(ctx context.Context, name, reason string) error {
+	if err := m.lock(ctx); err != nil {
+		return err
+	}
+	defer m.requests.Unlock()
+
+	p, err := m.project(name)
+	if err == nil {
+		err = app.PrincipalFromContext(ctx).CheckEdit(p.Fork.Parent)
+	}
+	if err != nil || p.Fork.State == app.ForkRemoving {
+		return err
+	}
+	return m.beginRemoval(ctx, p, reason)
+}
+
+// beginRemoval marks a fork, and deletes it in the background. The caller holds m.requests.
+func (m *Manager) beginRemoval(ctx context.Context, p app.Project, reason string) error {
+	_, err := m.edit(p.Name, func(p *app.Project) {
+		p.Fork.State = app.ForkRemoving
+		p.Egress = &app.Egress{}
+	})
+	if err == nil {
+		m.emit(ctx, app.EventForkRemoved, p, "was removed with its data "+reason)
+		m.beginDeletion(p.Name)
+	}
+	return err
+}
+
+// beginDeletion deletes a fork's project last. Until its containers are gone, they need its limit for outgoing connections.
+func (m *Manager) beginDeletion(name string) {
+	m.begin(app.System(), name, func(ctx context.Context, progress func(string)) error {
+		progress("Removing the apps")
+		if err := m.empty(ctx, name); err != nil {
+			return err
+		}
+
+		err := m.waitUntil(ctx, func() bool {
+			volumes := m.volumesIn(name)
+			if i := slices.IndexFunc(volumes, func(v app.VolumeStatus) bool { return v.CellUnavailable }); i >= 0 {
+				progress(fmt.Sprintf("Waiting for the cell %s; if it's gone for good, run 'ltc volume remove %s'", volumes[i].Cell, volumes[i].ID))
+			}
+			return len(volumes) == 0
+		})
+		if err != nil {
+			return err
+		}
+
+		if err := m.records.Delete(name); err != nil {
+			return err
+		}
+		_, err = m.cfg.Scheduler.ChangeProject(ctx, name, func(app.Project) app.Project { return app.Project{Name: name} })
+		return err
+	})
+}
+
+// empty deletes everything in a fork's project. Nothing else can be there, because the name was unused when the fork got it.
+func (m *Manager) empty(ctx context.Context, name string) error {
+	if err := m.cfg.Purge(name); err != nil { // first, or a commit could start another deploy
+		return err
+	}
+	if err := m.cfg.Deploys.CancelAll(ctx, name); err != nil {
+		return err
+	}
+	if err := m.removeContainers(ctx, name); err != nil {
+		return err
+	}
+
+	var errs []error
+	for _, v := range m.volumesIn(name) {
+		if !v.Removing {
+			errs = append(errs, m.cfg.Scheduler.Volumes().RemoveVolume(ctx, v.ID))
+		}
+	}
+	for _, s := range m.cfg.Scheduler.Secrets() {
+		if app.ProjectOf(s.Name) == name {
+			errs = append(errs, m.cfg.Secrets.RemoveSecret(ctx, s.Name))
+		}
+	}
+
+	errs = append(errs, m.cfg.Services.Purge(name), m.cfg.Deploys.Purge(name), m.cfg.Images.Purge(ctx, name))
+	return errors.Join(slices.DeleteFunc(errs, func(err error) bool { return errors.Is(err, app.ErrNotFound) })...)
+}
+
+// removeContainers removes the apps and tasks of a fork, and waits until the cells that respond have stopped them.
+func (m *Manager) removeContainers(ctx context.Context, name string) (err error) {
+	sched := m.cfg.Scheduler
+	names := sched.AppNames(name)
+	interrupted := m.waitUntil(ctx, func() bool {
+		for _, t := range sched.Tasks() {
+			if app.ProjectOf(t.Name) == name { // either step fails in some states of a task, and the next round tries again
+				_, _ = sched.CancelTask(ctx, t.Name)
+				_ = sched.DeleteTask(ctx, t.Name)
+			}
+		}
+		err = m.install(ctx, name, nil)
+		return err != nil || !sched.HasContainers(name)
+	})
+
+	for _, full := range names { // with the lines from while they stopped
+		m.cfg.ForgetLogs(full)
+	}
+	return errors.Join(err, interrupted)
+}
+
+// volumesIn returns the recorded volumes of a fork. Spares have the names that their cells claim, and may be anybody's data.
+func (m *Manager) volumesIn(name string) []app.VolumeStatus {
+	return slices.DeleteFunc(m.cfg.Scheduler.Volumes().List(), func(v app.VolumeStatus) bool {
+		return app.ProjectOf(v.Owner()) != name || v.State == app.VolumeSpare
+	})
+}
+
+// waitUntil polls isDone, less often as time goes by.
+func (m *Manager) waitUntil(ctx context.Context, isDone func() bool) error {
+	const shortest, longest = 20 * time.Millisecond, 5 * time.Second
+
+	for began := time.Now(); !isDone(); {
+		if !backoff.Sleep(ctx, min(shortest+time.Since(began)/10, longest)) {
+			return ctx.Err()
+		}
+	}
+	return nil
+}

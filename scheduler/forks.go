@@ -1,0 +1,191 @@
+package scheduler
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+
+	"lattice/app"
+	"lattice/app/fork"
+)
+
+// Forks returns the projects that are forks, sorted by name.
+func (s *Scheduler) Forks() (all []app.Project) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	for _, p := range s.projects {
+		if p.Fork != nil {
+			all = append(all, s.withDefaultEgress(p))
+		}
+	}
+	slices.SortFunc(all, func(a, b app.Project) int { return cmp.Compare(a.Name, b.Name) })
+	return all
+}
+
+// AddFork stores the project of a new fork. The error is app.ErrExists if anything is in that project, or refers to it: removing the
+// fork would delete that, too.
+func (s *Scheduler) AddFork(p app.Project) error {
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
+
+	isInFork := func(name string) bool { return app.ProjectOf(name) == p.Name }
+	isTaken := slices.ContainsFunc(s.volumeController.List(), func(v app.VolumeStatus) bool { return isInFork(v.Owner()) }) ||
+		slices.ContainsFunc(s.Secrets(), func(v app.Secret) bool { return isInFork(v.Name) }) ||
+		slices.ContainsFunc(s.LogDrains(), func(d app.StoredLogDrain) bool { return isInFork(d.Name) }) ||
+		slices.ContainsFunc(s.Schedules(), func(x app.Schedule) bool { return isInFork(x.Name) }) ||
+		s.HasContainers(p.Name)
+
+	siblings := 0
+	s.mu.Lock()
+	for _, other := range s.projects {
+		isTaken = isTaken || other.Name == p.Name || other.QuotaOwner() == p.Name
+		if other.Fork != nil && other.Fork.Parent == p.Fork.Parent {
+			siblings++
+		}
+	}
+	for _, a := range s.apps {
+		isTaken = isTaken || fork.CheckOutsider(p, &a) != nil
+	}
+	s.mu.Unlock()
+
+	switch {
+	case isTaken:
+		return fmt.Errorf("the project %s %w: choose another name for the fork", p.Name, app.ErrExists)
+	case siblings >= app.MaxForks:
+		return app.Conflict("%s has %d forks, which is the limit: remove one of those in 'ltc fork list'", p.Fork.Parent, siblings)
+	}
+	if err := p.Validate(); err != nil {
+		return err
+	}
+	return s.commit(app.StoreChange{PutProjects: []app.Project{p}})
+}
+
+// AppNames returns the sorted unique names of a project's apps.
+func (s *Scheduler) AppNames(project string) (names []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	for name := range s.apps {
+		if app.ProjectOf(name) == project {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// HasContainers reports whether a project has an app or a task, or a cell still reports a container of one.
+func (s *Scheduler) HasContainers(project string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	names := slices.Collect(maps.Keys(s.apps))
+	names = slices.AppendSeq(names, maps.Keys(s.tasks.byName))
+	names = slices.AppendSeq(names, maps.Keys(s.index.reportedByApp))
+	return slices.ContainsFunc(names, func(name string) bool { return app.ProjectOf(name) == project })
+}
+
+// ReplaceForkApps removes all apps of a fork, and creates the given ones as stopped apps. Their images must be pinned. Unlike
+// after Remove, anonymous volumes pass to the new apps. After an error, some of the apps are missing.
+func (s *Scheduler) ReplaceForkApps(ctx context.Context, project string, apps []app.App) error {
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
+
+	if s.Project(project).Fork == nil {
+		return fmt.Errorf("fork %q %w", project, app.ErrNotFound)
+	}
+	for _, name := range s.AppNames(project) {
+		if err := s.remove(ctx, name, func(app.VolumeKey) bool { return false }); err != nil {
+			return err
+		}
+	}
+
+	for _, wanted := range apps {
+		a, c, err := s.newApp(ctx, wanted)
+		a.Stopped = true
+		a.TakeoverSnapshot = "" // it would keep data from before the scrub
+		if err = cmp.Or(err, s.checkSecrets(&a)); err == nil {
+			c.PutRevisions[0].App = a
+			_, err = s.commitApp(a, c)
+		}
+		if err != nil {
+			return fmt.Errorf("create %s: %w", wanted.Name, err)
+		}
+	}
+	return nil
+}
+
+// checkForks returns an error if c breaks the rules of package fork. The caller holds s.mu.
+func (s *Scheduler) checkForks(c app.StoreChange) (err error) {
+	for _, p := range c.PutProjects {
+		err = cmp.Or(err, fork.CheckSettings(s.projects[p.Name], p, s.withDefaultEgress(s.project(p.QuotaOwner()))))
+	}
+	for i := range c.PutApps {
+		err = cmp.Or(err, s.checkForkApp(&c.PutApps[i]))
+	}
+	for i := range c.PutTasks {
+		err = cmp.Or(err, s.checkForkTask(&c.PutTasks[i]))
+	}
+
+	for _, x := range c.PutSchedules {
+		x.Task.App.Name = x.Name
+		err = cmp.Or(err, s.refuseInFork(x.Name, "schedules"), s.checkForkApp(&x.Task.App))
+	}
+	for _, d := range c.PutLogDrains {
+		err = cmp.Or(err, s.refuseInFork(d.Name, "log drains"))
+	}
+	return err
+}
+
+func (s *Scheduler) checkForkTask(t *app.Task) error {
+	if t.CallbackURL != "" {
+		return cmp.Or(s.refuseInFork(t.Name, "callbacks"), s.checkForkApp(&t.App))
+	}
+	return s.checkForkApp(&t.App)
+}
+
+func (s *Scheduler) checkForkApp(a *app.App) error {
+	err := fork.Check(s.projects[app.ProjectOf(a.Name)], *a)
+	if len(a.Clients)+len(a.Networks)+len(a.Volumes) == 0 {
+		return err
+	}
+
+	for name := range s.projects {
+		if s.projects[name].Fork != nil {
+			err = cmp.Or(err, fork.CheckOutsider(s.projects[name], a))
+		}
+	}
+	return err
+}
+
+func (s *Scheduler) refuseInFork(name, what string) error {
+	if p := s.projects[app.ProjectOf(name)]; p.Fork != nil {
+		return fork.Refusal(p, what)
+	}
+	return nil
+}
+
+// forkAuth returns app.Fork.BasicAuth for an app, or nil. The caller holds s.mu.
+func (s *Scheduler) forkAuth(name string) []string {
+	if f := s.projects[app.ProjectOf(name)].Fork; f != nil {
+		return f.BasicAuth
+	}
+	return nil
+}
+
+// applyFork tells those who depend on a project's fork about a change. The caller holds s.mu.
+func (s *Scheduler) applyFork(before, p app.Project) {
+	s.cfg.Forks.Update(p)
+	if before.Fork == nil || p.Fork == nil || reflect.DeepEqual(before.Fork.BasicAuth, p.Fork.BasicAuth) {
+		return
+	}
+	for name := range s.apps {
+		if app.ProjectOf(name) == p.Name {
+			s.markAppChanged(name)
+		}
+	}
+}
