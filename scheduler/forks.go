@@ -27,8 +27,8 @@ func (s *Scheduler) Forks() (all []app.Project) {
 }
 
 // AddFork stores the project of a new fork. The error is app.ErrExists if anything is in that project, or refers to it: removing the
-// fork would delete that, too.
-func (s *Scheduler) AddFork(p app.Project) error {
+// fork would delete that, too. It is app.ErrQuota if the parent has no room for the apps that the fork will get.
+func (s *Scheduler) AddFork(p app.Project, apps []app.App) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
 
@@ -50,6 +50,12 @@ func (s *Scheduler) AddFork(p app.Project) error {
 	for _, a := range s.apps {
 		isTaken = isTaken || fork.CheckOutsider(p, &a) != nil
 	}
+
+	apps = slices.Clone(apps)
+	for i := range apps {
+		apps[i].MemoryMB = cmp.Or(apps[i].MemoryMB, s.project(p.Fork.Parent).DefaultLimitMB())
+	}
+	overQuota := s.checkQuotas(app.StoreChange{PutProjects: []app.Project{p}, PutApps: apps})
 	s.mu.Unlock()
 
 	switch {
@@ -58,7 +64,7 @@ func (s *Scheduler) AddFork(p app.Project) error {
 	case siblings >= app.MaxForks:
 		return app.Conflict("%s has %d forks, which is the limit: remove one of those in 'ltc fork list'", p.Fork.Parent, siblings)
 	}
-	if err := p.Validate(); err != nil {
+	if err := cmp.Or(p.Validate(), overQuota); err != nil {
 		return err
 	}
 	return s.commit(app.StoreChange{PutProjects: []app.Project{p}})

@@ -129,6 +129,7 @@ func (s *Scheduler) quotaUsage(c app.StoreChange, wanted func(app.Project) bool)
 		if reflect.DeepEqual(before.Quota, p.Quota) {
 			before.VolumeSettings = p.VolumeSettings
 		}
+		before.Fork = p.Fork
 		projects[p.Name] = before
 	}
 
@@ -136,7 +137,8 @@ func (s *Scheduler) quotaUsage(c app.StoreChange, wanted func(app.Project) bool)
 	counter.ClusterSettings = s.volumes.ClusterSettingsAfter(c)
 	for name, a := range afterChange(s.apps, c.PutApps, func(a *app.App) string { return a.Name }, c.DeleteApps) {
 		from := s.fallbackOf(&a)
-		if wanted(s.projectOf(name)) || len(a.Volumes) > 0 || from != nil { // shared volumes may be another project's
+		isInFork := projects[app.ProjectOf(name)].Fork != nil
+		if isInFork || wanted(s.projectOf(name)) || len(a.Volumes) > 0 || from != nil { // shared volumes may be another project's
 			counter.AddApp(&a, from, s.placedMemory(name, c.DeletePlacements))
 		}
 	}

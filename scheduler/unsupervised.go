@@ -32,7 +32,7 @@ func (s *Scheduler) Routable(names []string) (routes []wire.RouteConfig, missing
 		}
 
 		s.routed = all
-		status := app.Status{App: a, Instances: all, Awaited: isAwaited(a, all), PortsClosed: a.ClosesPorts(all)}
+		status := app.Status{App: a, Instances: all, Awaited: isAwaited(a, all), PortsClosed: a.ClosesPorts(all), ForkAuth: s.forkAuth(name)}
 		routes = append(routes, wire.NewRouteConfig(status))
 	}
 

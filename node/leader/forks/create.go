@@ -48,7 +48,8 @@ func (m *Manager) Create(ctx context.Context, parent string, r app.ForkRequest) 
 	}
 	defer m.requests.Unlock()
 
-	if err := m.cfg.Scheduler.AddFork(o.project); err != nil {
+	apps, _ := o.derive()
+	if err := m.cfg.Scheduler.AddFork(o.project, apps); err != nil {
 		return app.ForkStatus{}, err
 	}
 	stored := m.records.Put(name, rec)
@@ -107,7 +108,7 @@ func (m *Manager) prepare(ctx context.Context, p app.Project) (o order, err erro
 
 	for _, a := range o.apps {
 		if r := a.Rollout; r != nil && !r.Ended() && r.Strategy == app.Canary {
-			return o, app.Conflict("%s runs two versions: fork it after 'ltc promote %[1]s' or 'ltc rollback %[1]s'", a.Name)
+			return o, app.Conflict("%s runs two versions: fork it when its canary has been promoted or rolled back", a.Name)
 		}
 	}
 
