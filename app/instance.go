@@ -182,6 +182,7 @@ type Instance struct {
 	// Known only on the instance's cell:
 	DNS     *DNSConfig `json:"-"` // nil: the default; must not be modified
 	Routing *Routing   `json:"-"` // of the app when the instance was created, or of the task; must not be modified
+	Fork    ForkRole   `json:"-"`
 }
 
 // A DNSConfig is ContainerOptions.DNS and ContainerOptions.DNSSearch.
@@ -291,7 +292,8 @@ type Status struct {
 	// PortsClosed is set for a Compose service with no running containers, whose ports other apps may take.
 	PortsClosed bool `json:"ports_closed,omitempty"`
 
-	ForkAuth []string `json:"-"` // Fork.BasicAuth of the app's project, for routers
+	ForkOf   string   `json:"fork_of,omitempty"` // the parent, if the app's project is a fork
+	ForkAuth []string `json:"-"`                 // Fork.BasicAuth of the app's project, for routers
 }
 
 // KnownPorts returns the ports of the app, starting with the primary port. The image's ports are only known while the

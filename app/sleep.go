@@ -34,10 +34,14 @@ type SleepPolicy struct {
 }
 
 // SleepPolicy returns when and how a sleeps, given a's project p. Containers of 'compose run' never sleep. Nor do apps
-// in the cell's network, whose connections can't be told from other traffic.
+// in the cell's network, whose connections can't be told from other traffic. In a fork, only the project's settings count.
 func (a *App) SleepPolicy(p Project) SleepPolicy {
 	after := cmp.Or(a.SleepAfter, p.SleepAfter)
 	mode := cmp.Or(a.SleepMode, p.SleepMode)
+	if p.Fork != nil {
+		after, mode = p.SleepAfter, p.SleepMode
+	}
+
 	if after == 0 || mode == SleepNever || a.HostNetwork || a.Origin.OneOff {
 		return SleepPolicy{}
 	}
@@ -61,6 +65,9 @@ type SleepOrder struct {
 
 	Elsewhere Elsewhere `json:"elsewhere,omitempty"`
 	Busy      string    `json:"busy,omitempty"` // with ElsewhereBusy: APP/INDEX of an instance that isn't idle
+
+	// FreeMemory leaves the mode to the cell, which only freezes the instance if the whole group can move to the cell's swap.
+	FreeMemory bool `json:"free_memory,omitempty"`
 }
 
 // Elsewhere is the state of a group's instances on other cells, or empty if there are no such instances.

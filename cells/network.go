@@ -50,6 +50,8 @@ type Attachment struct {
 
 	HostNetwork bool   `json:"host_network,omitempty"` // the container is in the host's network, and IP is the host's
 	NetworkOf   string `json:"network_of,omitempty"`   // the GUID of the container that owns the shared network and IP
+
+	Fork app.ForkRole `json:"fork,omitempty"` // set by the caller of Reserve; takes effect with Attach
 }
 
 // HasNetwork reports whether the container has its own network.

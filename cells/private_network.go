@@ -19,8 +19,8 @@ type PrivateNetwork struct {
 	// in the order in which their containers left.
 	Kept []KeptAddress
 
-	// Egress limits where containers may connect to outside of Range, by project.
-	// Containers of other projects can connect to everything but ControlPorts.
+	// Egress limits where containers may connect to outside of Range, by app.ForkRole.EgressKey.
+	// Containers without a limit can connect to everything but ControlPorts.
 	Egress map[string]app.Egress
 
 	// NoEgress has the apps and tasks that can't connect to anything outside of Range, by unique name.

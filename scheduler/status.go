@@ -56,7 +56,7 @@ func (s *Scheduler) status(a app.App, name string) app.Status {
 	all := s.instances(name)
 	return app.Status{
 		App: a, Instances: all, Awaited: isAwaited(a, all), PortsClosed: a.ClosesPorts(all),
-		HostPaths: s.hostPaths[app.ProjectOf(name)].MountedBy(&a), ForkAuth: s.forkAuth(name),
+		HostPaths: s.hostPaths[app.ProjectOf(name)].MountedBy(&a), ForkOf: s.forkParent(name), ForkAuth: s.forkAuth(name),
 	}
 }
 

@@ -39,6 +39,8 @@ type Assignment struct {
 	Suspended string `json:"suspended,omitempty"`
 
 	Sleep *app.SleepOrder `json:"sleep,omitempty"` // nil: the instance never sleeps
+
+	Fork app.ForkRole `json:"fork,omitempty"` // empty outside of forks
 }
 
 // CellDesiredState is everything that a cell should run, and the state that the cell reconciles containers against.
@@ -79,7 +81,7 @@ type CellNetwork struct {
 
 	Domains []string `json:"domains,omitempty"` // see ClusterNetwork
 
-	Egress map[string]app.Egress `json:"egress,omitempty"` // by project; others may connect to everything outside
+	Egress map[string]app.Egress `json:"egress,omitempty"` // by app.ForkRole.EgressKey
 
 	Nodes   app.Node             `json:"nodes,omitzero"`   // all nodes of the cluster, merged; closed to containers
 	Sources app.ContainerSources `json:"sources,omitzero"` // for the cell's router

@@ -67,6 +67,7 @@ type RouteConfig struct {
 	PortsClosed bool `json:"ports_closed,omitempty"` // Status.PortsClosed
 
 	Access     app.AccessRules `json:"access,omitzero"`
+	ForkOf     string          `json:"fork_of,omitempty"` // Status.ForkOf
 	SleepPaths []string        `json:"sleep_paths,omitempty"`
 
 	RouterPorts  map[int]time.Time `json:"router_ports,omitempty"`  // see AppStatus
@@ -134,6 +135,7 @@ func NewRouteConfig(s app.Status) RouteConfig {
 	r.IsService = s.App.IsService()
 	r.NoEgress = s.App.NoEgress
 	r.Access = s.RouteAccess()
+	r.ForkOf = s.ForkOf
 	r.Compose = s.App.Compose
 	r.Names = serviceNames(s)
 	r.Hostname = s.App.Hostname
@@ -176,7 +178,7 @@ func (r RouteConfig) Status(buffer []app.Instance) app.Status {
 				ChosenPorts: r.ChosenPorts,
 			},
 		},
-		Instances: instances, Awaited: r.Awaited, PortsClosed: r.PortsClosed,
+		Instances: instances, Awaited: r.Awaited, PortsClosed: r.PortsClosed, ForkOf: r.ForkOf,
 	}
 }
 
