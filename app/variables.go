@@ -23,6 +23,9 @@ type ProjectVariables struct {
 	Values     map[string]Variable   `json:"values,omitempty"`     // the project's own variables, by name
 	Remembered map[string]Remembered `json:"remembered,omitempty"` // by set of apps; a set has no entry before its first release
 	Removed    map[string]Variable   `json:"removed,omitempty"`    // who has removed a variable that wasn't set again, by name
+
+	// Provided has the values that Lattice gives to deploys, such as LATTICE_URL_WEB. They are never stored.
+	Provided map[string]string `json:"provided,omitempty"`
 }
 
 // A Variable is a value of a project, which a user has set or a local deploy has used.
@@ -35,6 +38,9 @@ type Variable struct {
 	UpdatedAt time.Time `json:"updated_at,omitzero"` // set by the brain
 	Foreign   bool      `json:"foreign,omitempty"`   // in responses: User is neither the caller nor an admin
 	UserID    string    `json:"user_id,omitempty"`   // of User
+
+	// OfFork marks a value that a fork has in place of its parent's. It also wins over the files and the shell.
+	OfFork bool `json:"of_fork,omitempty"`
 
 	// Repository is the URL of the repository for which version 0.2.0 has stored the value. Until it is set again, only that
 	// repository's files get it, and not through env_file.
@@ -102,6 +108,13 @@ func (p ProjectVariables) Env() map[string]string {
 	return env
 }
 
+// ForkEnv is Env for the variables that are OfFork.
+func (p ProjectVariables) ForkEnv() map[string]string {
+	env := p.Env()
+	maps.DeleteFunc(env, func(name, _ string) bool { return !p.Values[name].OfFork })
+	return env
+}
+
 // List returns the project's own and remembered variables without their values, sorted by name.
 func (p ProjectVariables) List() []Variable {
 	all := slices.Collect(maps.Values(p.Values))
@@ -121,9 +134,10 @@ func (p ProjectVariables) List() []Variable {
 	return list
 }
 
-// Clone returns a deep copy of p, whose maps aren't nil.
+// Clone returns a deep copy of p, whose maps aren't nil, except for Provided.
 func (p ProjectVariables) Clone() ProjectVariables {
 	next := ProjectVariables{Values: map[string]Variable{}, Remembered: map[string]Remembered{}}
+	next.Provided = maps.Clone(p.Provided)
 	next.Removed = map[string]Variable{}
 	maps.Copy(next.Removed, p.Removed)
 	maps.Copy(next.Values, p.Values)
@@ -150,7 +164,7 @@ func (v Variable) IsUsableBy(who Principal, repository string) bool {
 func (p ProjectVariables) With(c VariablesChange, by Owner, now time.Time) ProjectVariables {
 	next := p.Clone()
 	for name, value := range c.Set {
-		next.Values[name] = Variable{Name: name, Value: value, User: by.Name, UserID: by.ID, UpdatedAt: now}
+		next.Values[name] = Variable{Name: name, Value: value, User: by.Name, UserID: by.ID, UpdatedAt: now, OfFork: p.Values[name].OfFork}
 		delete(next.Removed, name)
 	}
 
