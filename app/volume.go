@@ -273,6 +273,9 @@ type ReportedVolume struct {
 	Image   *VolumeImage `json:"image,omitempty"`   // nil: the volume is a plain directory
 	Problem string       `json:"problem,omitempty"` // why the volume isn't in the desired state, or isn't writable
 
+	// SharedImage names the image in which a fork's volume shares its blocks with the original. Image is nil then.
+	SharedImage string `json:"shared_image,omitempty"`
+
 	// Unwritable means that writes to a primary's image have failed on a disk that is still almost full, or that the image can't be
 	// mounted again. The volume's own size limit never causes that.
 	Unwritable bool `json:"unwritable,omitempty"`

@@ -63,15 +63,19 @@ type DesiredVolume struct {
 // SnapshotKind says why a snapshot was taken.
 type SnapshotKind string
 
-// Kinds of snapshots. Only the first three are deleted automatically.
+// Kinds of snapshots. Only the first four are deleted automatically.
 const (
 	SnapshotTransient SnapshotKind = "transient" // for a copy or a backup; hidden from users
+	SnapshotFork      SnapshotKind = "fork"      // while a fork is made; hidden from users, but sent to copies
 	SnapshotScheduled SnapshotKind = "scheduled"
 	SnapshotUpdate    SnapshotKind = "update"   // before a new revision first used the volume
 	SnapshotManual    SnapshotKind = "manual"   // on request
 	SnapshotReplaced  SnapshotKind = "replaced" // the data that a rollback replaced
 	SnapshotStranded  SnapshotKind = "stranded" // a former primary's writes that reached no copy before a failover
 )
+
+// IsHidden reports whether snapshots of this kind only exist for as long as Lattice works with them.
+func (k SnapshotKind) IsHidden() bool { return k == SnapshotTransient || k == SnapshotFork }
 
 // IsPermanent reports whether snapshots of this kind follow the volume, and are only deleted by a user.
 func (k SnapshotKind) IsPermanent() bool { return k == SnapshotManual || k == SnapshotReplaced }

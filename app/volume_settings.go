@@ -174,7 +174,7 @@ func (r VolumeSettingsChange) CheckWayBack(whose string, after VolumePolicy) err
 
 // A VolumePolicy is the result of all VolumeSettings that apply to a volume. The zero value is a plain directory.
 type VolumePolicy struct {
-	Snapshots        bool   `json:"snapshots,omitempty"`         // the volume is a btrfs image; implied by all other fields
+	Snapshots        bool   `json:"snapshots,omitempty"`         // the volume is a btrfs image; outside forks, all other fields imply it
 	SnapshotSchedule string `json:"snapshot_schedule,omitempty"` // empty: no scheduled snapshots
 	KeepSnapshots    int    `json:"keep_snapshots,omitempty"`    // how many automatic snapshots of each kind are kept
 	Copies           int    `json:"copies,omitempty"`            // at least 1 with AutoFailover
@@ -214,11 +214,16 @@ func valueOrZero[T any](p *T) (value T) {
 }
 
 // VolumePolicy combines the settings of a volume, the volume's app, the project p and the cluster. If isImage is set,
-// snapshots stay enabled regardless of the settings, unless a user has asked for v.DropSnapshots.
+// snapshots stay enabled regardless of the settings, unless a user has asked for v.DropSnapshots. A fork's volumes only get the size limit.
 func (p Project) VolumePolicy(v StoredVolume, cluster VolumeSettings, isImage bool) VolumePolicy {
 	var kept VolumeSettings
 	if isImage && !v.DropSnapshots {
 		kept.Snapshots = new(true)
 	}
-	return ResolveVolumeSettings(kept, v.Settings, v.AppSettings, p.VolumeSettings, cluster)
+
+	policy := ResolveVolumeSettings(kept, v.Settings, v.AppSettings, p.VolumeSettings, cluster)
+	if p.Fork != nil {
+		return VolumePolicy{SizeMB: policy.SizeMB}
+	}
+	return policy
 }

@@ -40,8 +40,11 @@ type BackupOrder struct {
 	Project  string `json:"project"`                // the project that owns the repository
 	Password string `json:"password" secret:"true"` // opens that repository, and no other
 
-	Snapshot string `json:"snapshot,omitempty"` // for KindRestore: restic's ID
+	Snapshot string `json:"snapshot,omitempty"` // for KindRestore: restic's ID; for KindFork: the name of the new snapshots
 	AsImage  bool   `json:"as_image,omitempty"` // for KindRestore: the new volume can have snapshots
+
+	// ForFork is set for a KindRestore that turns the backup of a mounted directory into a fork's volume.
+	ForFork *BackupSource `json:"for_fork,omitempty"`
 
 	Sources  []BackupSource `json:"sources,omitempty"`   // the data to back up, all at the same point in time
 	MaxPause app.Duration   `json:"max_pause,omitempty"` // as in BackupOptions
@@ -57,6 +60,8 @@ type BackupSource struct {
 
 	Tags   []string `json:"tags"`             // for restic's --tag
 	Parent string   `json:"parent,omitempty"` // for restic's --parent: the previous snapshot of the source
+
+	Fork ForkCopy `json:"fork,omitzero"` // zero in a backup
 }
 
 // A BackupReport is a message in a KindBackUp or KindRestore.
@@ -69,6 +74,10 @@ type BackupReport struct {
 
 	Done  int64 `json:"done,omitempty"`  // from the cell: bytes that restic has read or restored, of all sources
 	Total int64 `json:"total,omitempty"` // the total number of bytes; 0 if unknown
+
+	// With Captured in a KindFork, by the ID in ForkCopy.To:
+	Images []string `json:"images,omitempty"` // the sources that have got a snapshot instead of a copy
+	Files  []string `json:"files,omitempty"`  // the sources that are regular files
 }
 
 // A BackupLink is an endpoint of a KindBackUp or KindRestore session. The link carries BackupReports on ChanStderr, and

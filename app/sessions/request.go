@@ -70,7 +70,7 @@ type Request struct {
 	Snapshots *SnapshotOrder `json:"snapshots,omitempty"` // for KindSnapshots
 
 	Volume *app.VolumeTransfer `json:"volume,omitempty"`
-	Backup *BackupOrder        `json:"backup,omitempty"` // for KindBackUp and KindRestore
+	Backup *BackupOrder        `json:"backup,omitempty"` // for KindBackUp, KindRestore and KindFork
 }
 
 // TerminalSize is the size of a terminal in characters; 0: unknown.

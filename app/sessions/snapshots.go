@@ -16,6 +16,7 @@ const (
 	TakeSnapshot   SnapshotAction = "take"
 	DeleteSnapshot SnapshotAction = "delete"
 	CloneSnapshot  SnapshotAction = "clone"   // make the volume New from the snapshot of the only volume
+	ForkSnapshot   SnapshotAction = "fork"    // like clone, but New shares the image and its blocks
 	FindSnapshot   SnapshotAction = "find"    // answer with the volumes that have the snapshot
 	FindChanged    SnapshotAction = "changed" // answer with the volumes that may differ from all their snapshots of the given kind
 )
@@ -31,5 +32,5 @@ type SnapshotOrder struct {
 	// ChanStdin.
 	Together bool `json:"together,omitempty"`
 
-	New *app.VolumeTransfer `json:"new,omitempty"` // for CloneSnapshot
+	New *app.VolumeTransfer `json:"new,omitempty"` // for CloneSnapshot and ForkSnapshot
 }

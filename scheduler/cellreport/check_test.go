@@ -148,7 +148,7 @@ var decided = map[reflect.Type]struct{ checked, own string }{
 			"RecentFailures NoClients SnapshotHookFailed",
 	},
 	reflect.TypeFor[app.ReportedVolume](): {
-		checked: "ID VolumeKey Image", own: "Bytes Problem CopyProblems Conflicts Unwritable WritesEndedAt",
+		checked: "ID VolumeKey Image", own: "Bytes SharedImage Problem CopyProblems Conflicts Unwritable WritesEndedAt",
 	},
 	reflect.TypeFor[app.VolumeImage]():   {checked: "Epoch Live", own: "Snapshots CurrentAt ImageBytes"},
 	reflect.TypeFor[app.Problem]():       {checked: "Project Rule Command", own: "What Error Since Cell Apps Advice"},
