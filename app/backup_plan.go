@@ -143,6 +143,8 @@ type BackupStatus struct {
 	Plans        []BackupPlan       `json:"plans"`        // of the cluster, projects and volumes, in that order
 	Repositories []BackupRepository `json:"repositories"` // by project
 
+	Drills []Drill `json:"drills,omitempty"` // by project
+
 	// Location is where backups go: a directory, s3://BUCKET/PREFIX or sftp://USER@HOST/PATH. Only admins get it.
 	Location string `json:"location,omitempty"`
 }

@@ -63,6 +63,8 @@ type Build struct {
 	Projects []string `json:"projects,omitempty"`
 	// CommonImages also lets the build pull cluster images that belong to no project. Set by the brain.
 	CommonImages bool `json:"common_images,omitempty"`
+	// ForkCache names the cache of a build in a fork, which is never its parent's. Set by the brain.
+	ForkCache string `json:"fork_cache,omitempty"`
 
 	Builder    string   `json:"builder,omitempty"`    // buildpack builder image; empty: build a Dockerfile
 	Buildpacks []string `json:"buildpacks,omitempty"` // ID[@VERSION] of the builder's buildpacks, in order; detected if empty
@@ -80,6 +82,8 @@ type Build struct {
 // read and change the cache in a session, so only builds with access to the images of the same projects share a cache.
 func (b Build) CacheName(project string) string {
 	switch {
+	case b.ForkCache != "":
+		return b.ForkCache
 	case len(b.Projects) == 0:
 		return ""
 	case b.CommonImages: // set only for deploys, which have a single project

@@ -56,6 +56,7 @@ const (
 	EventForkReady   = "fork.ready"   // created or refreshed; App is the fork's name in its parent, such as staging.shop
 	EventForkFailed  = "fork.failed"  // App is as for EventForkReady
 	EventForkRemoved = "fork.removed" // Message: which, and why
+	EventForkExpires = "fork.expires" // a preview no longer follows its branch; Message: why, and when it expires
 
 	EventFollowAvailable = "follow.available" // a new version of an app's image isn't deployed yet; Message: which, and why
 	EventFollowUpdated   = "follow.updated"   // an automatic update has succeeded; Message: to which version
