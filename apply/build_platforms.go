@@ -101,13 +101,9 @@ func (e *Engine) buildWith(
 		e.warnOfPlaceholders(reader, s.dir, s.include)
 	}
 
-	who, err := e.Brain.Session(ctx)
-	if err != nil {
+	if r.Image, err = e.imageToBuild(ctx, r.Image, cmp.Or(r.Project, app.DefaultProject)); err != nil {
 		return made, err
 	}
-
-	repo := strings.TrimPrefix(r.Image, app.ClusterImagePrefix)
-	r.Image = app.ClusterImagePrefix + RepoFor(repo, who.Projects, cmp.Or(r.Project, app.DefaultProject))
 	cells, err := e.cells(ctx)
 	if err != nil {
 		return made, err
@@ -123,6 +119,23 @@ func (e *Engine) buildWith(
 		return made, err
 	}
 	return e.buildOne(ctx, r, src)
+}
+
+// imageToBuild returns the name under which the user can build an image in a project. A fork has only its own repositories.
+func (e *Engine) imageToBuild(ctx context.Context, image, project string) (string, error) {
+	who, err := e.Brain.Session(ctx)
+	if err != nil {
+		return "", err
+	}
+	projects, err := e.Brain.Projects(ctx)
+	if err != nil {
+		return "", fmt.Errorf("list the projects: %w", err)
+	}
+
+	if slices.ContainsFunc(projects, func(p app.Project) bool { return p.Name == project && p.Fork != nil }) {
+		who.Projects = []string{project}
+	}
+	return app.ClusterImagePrefix + RepoFor(strings.TrimPrefix(image, app.ClusterImagePrefix), who.Projects, project), nil
 }
 
 // buildEach builds a multi-platform image.

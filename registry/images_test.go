@@ -123,6 +123,7 @@ type testBrain struct {
 	disk      *diskspace.Keeper
 	offLimits sync.Map            // addresses to which no project may connect
 	quotas    sync.Map            // MiB for images, by project
+	forks     sync.Map            // *app.Fork, by project
 	inUse     map[string][]string // by registry.ImageKey
 }
 
@@ -175,6 +176,9 @@ func newLeader(t *testing.T, dir string, storage *registry.Storage, st registry.
 			p := app.Project{Name: name}
 			if mb, ok := b.quotas.Load(name); ok {
 				p.Quota.ImageMB = new(mb.(int))
+			}
+			if f, ok := b.forks.Load(name); ok {
+				p.Fork = f.(*app.Fork)
 			}
 			return p
 		},

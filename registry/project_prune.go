@@ -107,7 +107,7 @@ func (r *Registry) abandonPushes(project string, age time.Duration) {
 	}
 
 	_, a := r.accountOf(project)
-	if a == nil {
+	if a == nil || r.isFork(project) { // a fork's account has its parent's uploads
 		return
 	}
 

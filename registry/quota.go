@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"io"
+	"maps"
 	"math"
 	"os"
 	"path/filepath"
@@ -85,6 +86,19 @@ func (r *Registry) imagesByProject() map[string]map[string]bool {
 	return all
 }
 
+// imagesWithForks is imagesByProject, with the images of each fork counted for its parent as well.
+func (r *Registry) imagesWithForks() map[string]map[string]bool {
+	all := r.imagesByProject()
+	for project, images := range maps.Clone(all) {
+		if owner := r.quotaOwner(project); all[owner] == nil {
+			all[owner] = maps.Clone(images)
+		} else if owner != project {
+			maps.Copy(all[owner], images)
+		}
+	}
+	return all
+}
+
 // blobsOf returns the blobs of images, by their ImageKeys. The layers of a cached manifest count before they are downloaded.
 func (r *Registry) blobsOf(images map[string]bool) blobSizes {
 	all := blobSizes{}
@@ -130,7 +144,7 @@ func (r *Registry) storedBlobs(project string, images map[string]bool) blobSizes
 	for key, value := range r.unclaimed.Range {
 		dgst := key.(digest.Digest)
 		part := value.(pushedPart)
-		if part.project == project { // regardless of age, because only a sweep frees the space
+		if part.project == project || r.quotaOwner(part.project) == project { // regardless of age, because only a sweep frees the space
 			size, _ := r.driver.sizeOf(dgst)
 			all.add(dgst, size)
 		}
@@ -140,7 +154,7 @@ func (r *Registry) storedBlobs(project string, images map[string]bool) blobSizes
 
 // AddUsage sets app.QuotaUsage.ImageMB in projects, rounded up.
 func (r *Registry) AddUsage(projects []app.Project) {
-	images := r.imagesByProject()
+	images := r.imagesWithForks()
 	for i, p := range projects {
 		bytes := r.storedBlobs(p.Name, images[p.Name]).total()
 		projects[i].Usage.ImageMB = int((bytes + 1<<20 - 1) >> 20)
@@ -159,11 +173,12 @@ func (r *Registry) payer(who Caller, repo string) (project string) {
 
 	most := int64(math.MinInt64)
 	for _, name := range who.Projects {
-		limit := r.cfg.Project(name).Quota.ImageMB
+		owner := r.quotaOwner(name)
+		limit := r.cfg.Project(owner).Quota.ImageMB
 		if limit == nil {
 			return name
 		}
-		if room := int64(*limit)<<20 - r.storedBlobs(name, r.imagesByProject()[name]).total(); room > most {
+		if room := int64(*limit)<<20 - r.storedBlobs(owner, r.imagesWithForks()[owner]).total(); room > most {
 			project = name
 			most = room
 		}
@@ -181,8 +196,9 @@ type account struct {
 	used     int64               // bytes as of the last count, plus what was admitted since
 }
 
-// accountOf returns a project with its account, which is nil without a quota for images.
+// accountOf returns a project, or a fork's parent, with its account, which is nil without a quota for images.
 func (r *Registry) accountOf(project string) (app.Project, *account) {
+	project = r.quotaOwner(project)
 	p := r.cfg.Project(project)
 	if p.Quota.ImageMB == nil {
 		return p, nil
@@ -194,7 +210,8 @@ func (r *Registry) accountOf(project string) (app.Project, *account) {
 
 // count updates a.used, and returns the blobs in it. The caller holds a.mu.
 func (r *Registry) count(project string, a *account) blobSizes {
-	all := r.storedBlobs(project, r.imagesByProject()[project])
+	project = r.quotaOwner(project)
+	all := r.storedBlobs(project, r.imagesWithForks()[project])
 	for blobs := range a.reserved {
 		all.addAll(*blobs)
 	}

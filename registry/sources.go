@@ -30,6 +30,7 @@ type puller struct {
 	app.Principal
 	app.PullCredentials        // if set, only this login is used
 	project             string // otherwise the logins of this project and of the registry; "": of all projects
+	parent              string // of a fork that may use its logins, too
 	forCell             bool   // which only asks for parts of images that the brain has assigned to it
 }
 
@@ -46,7 +47,7 @@ func newPuller(ctx context.Context, owner string, login app.PullCredentials) pul
 func (p puller) isRestricted() bool { return !p.forCell && !p.IsAdmin() }
 
 func (p puller) mayUseLoginOf(owner string) bool {
-	return p.project == "" || anyInProject([]string{owner}, p.project)
+	return p.project == "" || anyInProject([]string{owner}, p.project, p.parent)
 }
 
 // slotOwner returns the projects whose limits apply to p's transfers of an image, or "" if there are no limits.
@@ -130,6 +131,7 @@ func (r *Registry) lookUp(ctx context.Context, x ref, p puller, try func(*repoCl
 // trySources calls try with a client for each source of the image until a call succeeds. The error is a sentence for
 // users.
 func (r *Registry) trySources(ctx context.Context, x ref, as puller, try func(*repoClient) error) error {
+	as.parent = r.loginLender(as.project)
 	all := r.cfg.Upstreams.sources(x, as)
 	rules := r.rulesFor(x, as)
 	for i := range all {

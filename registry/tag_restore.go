@@ -26,7 +26,7 @@ func (r *Registry) SaveTag(project, name string) *SavedTag {
 	}
 
 	t, exists := r.tags.Get(tagKey(project, x.String()))
-	if x.host == "" {
+	if x.host == "" && !r.isOutsideFork(project, x.repo) {
 		var dgst digest.Digest
 		dgst, exists = r.catalog.tags.Get(link{repo: x.repo, tag: x.tag}.key())
 		t = projectTag{Name: name, Repo: x.repo, Digest: dgst.String()}

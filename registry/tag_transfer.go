@@ -144,6 +144,10 @@ func (r *Registry) Push(ctx context.Context, project, image string) error {
 		return err
 	}
 
+	if r.isFork(project) {
+		return app.Forbidden("%s is a fork, and can't push %s, which its parent may run: push it from another project", project, image)
+	}
+
 	p := newPuller(ctx, app.JoinName("push", project), app.PullCredentialsFromContext(ctx))
 	s := r.cfg.Upstreams.pushSource(x, p)
 	if !p.IsAdmin() {

@@ -28,6 +28,8 @@ type projectTag struct {
 	By         string `json:"by,omitempty"`         // who built the image, as app.Principal.Actor
 	UserID     string `json:"user_id,omitempty"`    // empty if built by a deploy or by version 0.2.0
 	Restricted bool   `json:"restricted,omitempty"` // that user isn't an admin
+
+	Inherited bool `json:"inherited,omitempty"` // a fork has it from its parent
 }
 
 func tagKey(project, name string) string { return project + " " + name }
@@ -38,7 +40,8 @@ func (t projectTag) isBuilt() bool    { return !isCache(t.Repo) }
 // isFor reports whether a user gets the tag. An admin doesn't get images that others have built: under a name such as
 // postgres, such an image would run with all the access to the machine that the admin gives to the real image.
 func (t projectTag) isFor(who app.Principal, user string) bool {
-	return !t.isBuilt() || (who.HasRepo(t.Repo) && ((!who.IsAdmin() && (!who.DeployRights().OfAdmin || t.By == user)) || !t.Restricted))
+	hasAccess := who.HasRepo(t.Repo) || (t.Inherited && who.MayPull(t.Repo))
+	return !t.isBuilt() || (hasAccess && ((!who.IsAdmin() && (!who.DeployRights().OfAdmin || t.By == user)) || !t.Restricted))
 }
 
 // isOwnBuildOf reports whether a user has built the image themselves, which makes the image's name available in their
@@ -136,14 +139,14 @@ func withoutVersion(name string) string {
 }
 
 // visibleTags returns the tags that the user of ctx has in a project, by name: the project's own, and for other names
-// what the same user has last built in another project.
+// what the same user has last built in another project that isn't a fork.
 func (r *Registry) visibleTags(ctx context.Context, project string) map[string]projectTag {
 	who := app.PrincipalFromContext(ctx)
 	user := app.ActorFromContext(ctx)
 	found := map[string]projectTag{}
 	for _, t := range r.tags.All() {
 		have, has := found[t.Name]
-		lent := t.isOwnBuildOf(who) && who.HasProject(t.Project)
+		lent := t.isOwnBuildOf(who) && who.HasProject(t.Project) && !r.isFork(t.Project)
 		if t.isFor(who, user) && (t.Project == project || (lent && (!has || (have.Project != project && t.At.After(have.At))))) {
 			found[t.Name] = t
 		}
@@ -167,7 +170,8 @@ func (r *Registry) Tags(ctx context.Context, project string, names ...string) ([
 		}
 
 		t, ok := visible[x.String()]
-		if x.host == "" && app.PrincipalFromContext(ctx).MayPull(x.repo) && !isCache(x.repo) && !app.IsFilesRepo(x.repo) {
+		isHidden := ok && t.Project == project && r.isOutsideFork(project, x.repo)
+		if x.host == "" && !isHidden && app.PrincipalFromContext(ctx).MayPull(x.repo) && !isCache(x.repo) && !app.IsFilesRepo(x.repo) {
 			r.restoreImage(ctx, x.repo, x.reference())
 			if dgst := cmp.Or(x.digest, r.localDigest(ctx, x)); dgst != "" && r.hasManifest(ctx, x.repo, dgst) {
 				tags = append(tags, app.ImageTag{Name: name, Image: name, Digest: dgst, Built: ok && t.Project == project && t.Digest == dgst})
@@ -288,7 +292,8 @@ func (r *Registry) RemoveTag(ctx context.Context, project, name string) error {
 	t, found := r.tags.Get(key)
 	inCluster := ref{repo: t.Repo, tag: "latest"} // where builds push
 
-	if x.host == "" && who.HasRepo(x.repo) && !isCache(x.repo) && !app.IsFilesRepo(x.repo) {
+	mayDelete := func(repo string) bool { return who.HasRepo(repo) && !r.isOutsideFork(project, repo) }
+	if x.host == "" && mayDelete(x.repo) && !isCache(x.repo) && !app.IsFilesRepo(x.repo) {
 		r.restoreImage(ctx, x.repo, x.reference())
 		t = projectTag{Repo: x.repo, Digest: r.localDigest(ctx, x)}
 		inCluster = x
@@ -298,12 +303,12 @@ func (r *Registry) RemoveTag(ctx context.Context, project, name string) error {
 	switch users := r.cfg.InUse()[t.imageKey()]; {
 	case !found:
 		return fmt.Errorf("image %.200q %w", name, app.ErrNotFound)
-	case anyInProject(users, project) || (t.isBuilt() && len(users) > 0):
+	case anyInProject(users, project) || (t.isBuilt() && !t.Inherited && len(users) > 0):
 		return app.Conflict("image %s is still in use", name)
 	}
 
 	err = r.tags.update(func(all map[string]projectTag) error { delete(all, key); return nil })
-	if err != nil || !t.isBuilt() || !who.HasRepo(t.Repo) {
+	if err != nil || !t.isBuilt() || !mayDelete(t.Repo) {
 		return err
 	}
 	return r.deleteBuild(ctx, inCluster, t.Digest)

@@ -62,6 +62,9 @@ func renamed(p app.Project, a app.App) app.App {
 	a.DataPeers = RenameAll(p, a.DataPeers)
 	a.PlacementRules.Avoid = RenameAll(p, a.PlacementRules.Avoid)
 	a.ApplySet = SetName(p, a.ApplySet)
+	if a.Origin.Image == BuiltImage(p.Fork.Parent, a) {
+		a.Origin.Image = BuiltImage(p.Name, a)
+	}
 
 	networks := func(names []string) (all []string) {
 		for _, name := range names {

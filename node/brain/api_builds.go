@@ -8,6 +8,7 @@ import (
 
 	"lattice/api/server"
 	"lattice/app"
+	"lattice/app/fork"
 	"lattice/registry"
 )
 
@@ -21,8 +22,15 @@ func (s buildsAPI) CreateBuild(ctx context.Context, r app.BuildRequest) (app.Tas
 		return app.Task{}, err
 	}
 
-	r, err := r.WithinQuota(s.l.sched.Projects()).SizedFor(s.l.sched.Cells(), s.l.sched.Tasks())
+	charged := r
+	charged.Project = s.l.sched.Project(r.Project).QuotaOwner()
+	r.PreferredMemoryMB = charged.WithinQuota(s.l.sched.Projects()).PreferredMemoryMB
+	r, err := r.SizedFor(s.l.sched.Cells(), s.l.sched.Tasks())
 	if err != nil {
+		return app.Task{}, err
+	}
+
+	if r.Build, err = fork.ConfineBuild(s.l.sched.Project(r.Project), r.Build); err != nil {
 		return app.Task{}, err
 	}
 

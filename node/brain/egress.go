@@ -71,6 +71,16 @@ func (l *leader) checkDestination(p app.Project, protocol string, to netip.AddrP
 	return perimeter.Check(p, protocol, to)
 }
 
+// rulesForDownloads returns the project whose rules apply when the brain gets images and commits for a project. A fork has no outgoing
+// connections, but needs the same code as its parent.
+func (l *leader) rulesForDownloads(project string) app.Project {
+	p := l.sched.Project(project)
+	if p.Fork != nil {
+		return l.sched.Project(p.Fork.Parent)
+	}
+	return p
+}
+
 // senderDialer returns the dialer for the callback of a task or for a log drain, by unique name. For a sender set up by
 // a restricted user, each connection follows the project's current rules.
 func (l *leader) senderDialer(name string, restricted bool) egress.Dialer {

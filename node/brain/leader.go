@@ -300,7 +300,7 @@ func (l *leader) openRegistry(dir string) error {
 		Authenticate: func(r *http.Request) (registry.Caller, error) { return l.directory.RegistryCaller(r, l.sched.Task) },
 		CheckTag:     l.checkTagUsers,
 		CheckDestination: func(project, protocol string, to netip.AddrPort) error {
-			return l.checkDestination(l.sched.Project(project), protocol, to)
+			return l.checkDestination(l.rulesForDownloads(project), protocol, to)
 		},
 		MaxAge: l.cfg.ImageAge,
 	}, l.sched, cell.BundledImages())

@@ -40,7 +40,7 @@ func (l *leader) webhookHost() string {
 func (l *leader) repositoryUser(name, project string) (egress.Dialer, string) {
 	who, _ := l.directory.Caller(name)
 	return egress.Dialer{Net: l.cfg.Net, Check: func(protocol string, to netip.AddrPort) error {
-		p := l.sched.Project(project)
+		p := l.rulesForDownloads(project)
 		if !who.IsAdmin() || (p.Egress != nil && !p.Egress.Allows(protocol, to)) {
 			return l.checkDestination(p, protocol, to)
 		}

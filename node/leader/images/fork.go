@@ -2,18 +2,20 @@ package images
 
 import (
 	"context"
+	"slices"
 
-	"lattice/api"
 	"lattice/app"
 )
 
 // Fork lets the new fork p use the images of its apps, which don't exist yet.
 func (im *Images) Fork(p app.Project, apps []app.App) error {
-	return im.Registry.AdoptTags(apps)
+	if err := im.Registry.Fork(p, apps); err != nil {
+		return err
+	}
+	return im.Registry.AdoptTags(slices.DeleteFunc(slices.Clone(apps), func(a app.App) bool { return !a.IsFromCompose() }))
 }
 
 // Purge deletes the images that only belong to a fork, which has no apps any more.
 func (im *Images) Purge(ctx context.Context, project string) error {
-	_, err := im.PruneProject(ctx, project, api.PruneRequest{IncludePushed: true})
-	return err
+	return im.Registry.Purge(ctx, project)
 }
