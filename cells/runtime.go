@@ -206,6 +206,17 @@ type HostMount struct {
 // of the container, and SpareID stands in for the displaced ID.
 const SpareID = 65535
 
+// The host's IDs for the users and groups of containers.
+const (
+	NobodyID         = 65534      // has no rights; the root of a container acts as this user in a HostMount without a grant
+	FirstContainerID = 0x70000000 // each app has a range of its own from here on
+	IDRangeSize      = 1 << 16
+)
+
+// GrantedOwnerAttribute is an extended attribute of a volume that is a fork's copy of a HostMount with a grant, and has the grant's
+// UID:GID. Root has that user's files in the copy, except for a container that runs as that user, as in the original.
+const GrantedOwnerAttribute = "trusted.lattice.granted"
+
 // A BuildKind is the kind of image build that a container runs, or empty if the container isn't a build. Builds reach
 // the brain's registry through app.RegistrySocket.
 type BuildKind string

@@ -46,7 +46,7 @@ type VolumeImages interface {
 	Pin(id, name string) (dir string, release func(), err error)
 
 	// DeleteSnapshot deletes a snapshot of any kind; a missing snapshot is not an error. DeleteSnapshot refuses to
-	// delete a pinned transient snapshot, the base of an epoch that has yet to begin here, and a copy's snapshots
+	// delete a pinned hidden snapshot, the base of an epoch that has yet to begin here, and a copy's snapshots
 	// (except stranded snapshots) while the volume is fenced.
 	DeleteSnapshot(id, name string) error
 
@@ -73,6 +73,10 @@ type VolumeImages interface {
 
 	// Clone creates the image newID with the content of a snapshot.
 	Clone(ctx context.Context, id, name, newID string, k app.VolumeKey) error
+
+	// Fork creates the volume newID as a writable snapshot inside the image of id, which may be a copy. The new volume counts as a
+	// plain directory, and outlasts everything that happens to id.
+	Fork(ctx context.Context, id, name, newID string, k app.VolumeKey) error
 
 	// Dir returns the directory that containers mount, for an image or a plain volume. Dir never creates a volume.
 	Dir(id string) (string, error)

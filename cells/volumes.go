@@ -6,6 +6,7 @@ import (
 	"log/slog"
 
 	"lattice/app"
+	"lattice/internal/diskspace"
 )
 
 // VolumeContent returns the directory from which files are moved into a new volume. The argument is the volume's own
@@ -59,6 +60,12 @@ type Volumes interface {
 	// IsSuperseded reports whether a volume with leases still has the live data that a later epoch replaces. That
 	// epoch's lease doesn't cover the containers that use the old data.
 	IsSuperseded(id string) bool
+
+	// SharesImage reports whether a volume was made by Fork.
+	SharesImage(id string) bool
+
+	// Spaces measures the disk of a volume and, if there is one, the image that the volume shares.
+	Spaces(id string) []diskspace.Space
 
 	// MakeRoom returns a diskspace.ErrFull unless a volume of the given size in bytes fits.
 	MakeRoom(ctx context.Context, bytes int64) error

@@ -94,9 +94,10 @@ func (in *instance) save(_ context.Context, s *lifecycle.State) error {
 // watch returns why the running container has to be stopped, or the error of ctx.
 func (in *instance) watch(ctx context.Context, s *lifecycle.State) error {
 	if s.IsTask() {
-		return firstError(ctx, s, in.enforceDiskQuota, in.watchVolumes, in.watchBuildRoom)
+		return firstError(ctx, s, in.enforceDiskQuota, in.watchVolumes, in.watchBuildRoom, in.watchForkRoom)
 	}
-	return firstError(ctx, s, in.enforceDiskQuota, in.watchVolumes, in.watchFiles, in.watchNetwork, in.watchUntilServing, in.monitorHealth)
+	return firstError(ctx, s, in.enforceDiskQuota, in.watchVolumes, in.watchFiles, in.watchNetwork, in.watchUntilServing, in.monitorHealth,
+		in.watchForkRoom)
 }
 
 func (in *instance) waitForExit(ctx context.Context, s *lifecycle.State) error {

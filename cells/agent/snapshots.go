@@ -46,6 +46,9 @@ func (a *Agent) OrderSnapshots(
 			err = a.cfg.Volumes.DeleteSnapshot(id, o.Snapshot.Name)
 		case sessions.CloneSnapshot:
 			err = a.explainNoRoom(a.cfg.Volumes.Clone(ctx, id, o.Snapshot.Name, o.New.ID, o.New.Key))
+		case sessions.ForkSnapshot:
+			err = a.cfg.Volumes.Fork(ctx, id, o.Snapshot.Name, o.New.ID, o.New.Key)
+			a.listVolumes() // the brain waits for the report
 		case sessions.FindSnapshot:
 			yes = a.hasSnapshot(id, o.Snapshot.Name)
 		case sessions.FindChanged:
@@ -129,7 +132,7 @@ func (a *Agent) takeSnapshots(ctx context.Context, ids []string, s app.Snapshot,
 func (in *instance) protectData(ctx context.Context) (mayStart bool, err error) {
 	before := in.state()
 	as := *before.Assignment
-	if as.Update.Name == "" || before.Began {
+	if as.Update.Name == "" || as.Fork != "" || before.Began {
 		return true, nil
 	}
 

@@ -20,6 +20,10 @@ func (in *instance) start(ctx context.Context, s *lifecycle.State) error {
 		return &causedError{error: buildRoomError(in.agent.cfg.ID, err), kind: lifecycle.FailureFinal}
 	}
 
+	if err := in.awaitForkRoom(ctx); err != nil {
+		return err
+	}
+
 	img, p, err := in.prepare(ctx, s)
 	if err != nil {
 		return err

@@ -138,11 +138,11 @@ func (in *instance) useVolumes(ctx context.Context) error {
 	}
 }
 
-// isImage reports whether one of the instance's volumes has snapshots.
+// isImage reports whether one of the instance's volumes is in an image.
 func (in *instance) isImage(v app.Volume) bool {
 	assigned, _, _ := assignedVolume(in.assignment(), v) // without one, the ID is empty
 	_, ok := in.agent.cfg.Volumes.Image(assigned.ID)
-	return ok
+	return ok || in.agent.cfg.Volumes.SharesImage(assigned.ID)
 }
 
 // watchVolumes returns errVolumeRecalled when the container has to be stopped for a recalled volume, or the error of
@@ -156,7 +156,7 @@ func (in *instance) watchVolumes(ctx context.Context, s *lifecycle.State) error 
 	for c := in.agent.volumeClaims; ; {
 		released := c.released.Changed()
 		if c.isRecalled(as.ID) {
-			return errVolumeRecalled
+			return in.agent.recallError(as.Volumes)
 		}
 		select {
 		case <-released:

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"sync"
@@ -35,6 +34,7 @@ type source struct {
 	base  index       // the snapshot that has the content of the placeholders
 
 	mirror  *mirror.Mirror // nil: it isn't copied
+	target  string         // the directory of a fork's volume, which gets the copy
 	only    string         // the name of a mounted file in live
 	skipped string         // one of the paths that the last pass has left out
 
@@ -59,17 +59,23 @@ type capture struct {
 	sources []*source
 	inPlace bool     // plain volumes can't be copied, and the user lets their users stay stopped for the upload
 	cleanup []func() // to be called at the end
+
+	forFork    bool
+	toCopy     int64     // bytes
+	reportedAt time.Time // of a fork's progress
+}
+
+func (c *capture) close() {
+	for _, f := range c.cleanup {
+		f()
+	}
 }
 
 // BackUp serves an sessions.KindBackUp. No instance is paused while restic runs.
 func (w *Worker) BackUp(ctx context.Context, session sessions.Conn, o sessions.BackupOrder) error {
 	return w.run(ctx, session, o, func(ctx context.Context, j *job) error {
 		c := &capture{job: j}
-		defer func() {
-			for _, f := range c.cleanup {
-				f()
-			}
-		}()
+		defer c.close()
 
 		preloadErr := c.preloadAll(ctx)
 		copied, err := w.cfg.Agent.UseVolumes(ctx, w.plainVolumes(o)) // after a conversion, the apps would write somewhere else
@@ -121,7 +127,7 @@ func isPlain(s *source) bool  { return s.ID != "" && !s.image }
 func (c *capture) names(of func(*source) bool) (names []string) {
 	for _, s := range c.sources {
 		if of(s) {
-			names = append(names, cmp.Or(s.ID, s.Directory.Source))
+			names = append(names, cmp.Or(s.ID, s.Directory.Data("", 0).String()))
 		}
 	}
 	return names
@@ -130,7 +136,13 @@ func (c *capture) names(of func(*source) bool) (names []string) {
 // prepare does all that can be done while the instances run.
 func (c *capture) prepare(ctx context.Context) error {
 	for _, s := range c.sources {
-		if err := c.open(s); err != nil {
+		var err error
+		if c.forFork {
+			err = c.openForFork(ctx, s)
+		} else {
+			err = c.open(s)
+		}
+		if err != nil {
 			return fmt.Errorf("open %s: %w", s, err)
 		}
 		if !s.image {
@@ -164,7 +176,7 @@ func (c *capture) prepare(ctx context.Context) error {
 
 // runHooks runs the pre_snapshot hooks, and copies what they have written, so that neither adds to the pause.
 func (c *capture) runHooks(ctx context.Context) error {
-	needed, warnings := c.cfg.Agent.RunSnapshotHooks(ctx, c.names(func(*source) bool { return true }))
+	needed, warnings := c.cfg.Agent.RunSnapshotHooks(ctx, c.names(isWritten))
 	if !needed {
 		return nil
 	}
@@ -242,67 +254,6 @@ func (c *capture) open(s *source) (err error) {
 	return err
 }
 
-// openGranted opens a mounted directory as a container would get it.
-func (c *capture) openGranted(s *source) error {
-	if c.cfg.OpenGranted == nil || !s.Directory.IsGranted() {
-		return errors.New("this cell hasn't granted it to the project")
-	}
-
-	handle, err := c.cfg.OpenGranted(c.order.Project, s.Directory)
-	if err != nil {
-		return err
-	}
-	defer handle.Close()
-
-	info, err := handle.Stat()
-	if err != nil {
-		return err
-	}
-	if isClosed(info, s.Directory.Grant) {
-		return errors.New("only root may read it, and its containers can't: give it to the owner of the project's directory")
-	}
-
-	if s.Directory.Grant.File {
-		s.only = filepath.Base(s.Directory.Source)
-		if handle, err = safefs.Follow(filepath.Dir(s.Directory.Source), func(string, fs.FileInfo) error { return unix.ELOOP }); err != nil {
-			return err
-		}
-		defer handle.Close()
-	}
-
-	if s.live, err = safefs.OpenHandle(handle); err != nil || s.only == "" {
-		return err
-	}
-	if same, err := s.live.Lstat(s.only); err != nil || !os.SameFile(info, same) {
-		return errors.Join(errors.New("it has just been replaced: try again"), s.live.Close())
-	}
-	return nil
-}
-
-// isClosed reports whether containers can't read a file or directory that is mounted with a grant. Containers can act
-// as any user and group of the host, except for root and the IDs of other containers. A backup must not reveal more
-// than the containers can read.
-func isClosed(info fs.FileInfo, g app.Grant) bool {
-	st := info.Sys().(*syscall.Stat_t)
-	need := uint32(unix.S_IROTH)
-	if info.IsDir() {
-		need |= unix.S_IXOTH
-	}
-	theirs := func(id, granted uint32) bool { return id == granted || (id != 0 && id < 1<<31) }
-	return !theirs(st.Uid, g.UID) && st.Mode&need != need && !(theirs(st.Gid, g.GID) && st.Mode>>3&need == need)
-}
-
-func (c *capture) warn() error {
-	for _, s := range c.sources {
-		if s.skipped != "" {
-			return c.link.Report(sessions.BackupReport{Warning: fmt.Sprintf(
-				"files in %s that only root may read were left out, such as %.200q; its containers can't read them either",
-				s.Directory.Source, s.skipped)})
-		}
-	}
-	return nil
-}
-
 // checkRoom returns a diskspace.ErrFull before anything is copied, unless reflinks may make the copies free.
 func (c *capture) checkRoom(ctx context.Context) error {
 	var need int64
@@ -315,11 +266,12 @@ func (c *capture) checkRoom(ctx context.Context) error {
 			need += bytes
 		}
 	}
+	c.toCopy = need
 	if need == 0 || c.hasReflinks() {
 		return nil
 	}
 	if err := c.cfg.Disk.Need(ctx, c.cfg.Dir, need); err != nil {
-		return fmt.Errorf("make a temporary copy of %s: %w", human.Size(need), err)
+		return fmt.Errorf("make a %s of %s: %w", map[bool]string{true: "copy", false: "temporary copy"}[c.forFork], human.Size(need), err)
 	}
 	return nil
 }
@@ -345,7 +297,7 @@ func (c *capture) beginCopy(ctx context.Context, s *source, name string) error {
 		return err
 	}
 
-	to, err := c.dir.OpenDir(name)
+	to, err := safefs.Open(cmp.Or(s.target, c.dir.Path(name)))
 	if err != nil {
 		return err
 	}
@@ -354,14 +306,22 @@ func (c *capture) beginCopy(ctx context.Context, s *source, name string) error {
 	s.dir = to.Path(".")
 	s.mirror = mirror.New(s.live, to)
 	s.mirror.Only = s.only
-	s.mirror.Stored = s.isStored
-	s.stable = map[mirror.Version]bool{}
-	s.mirror.Stable = func(v mirror.Version) { s.stable[v] = true }
+	if c.forFork {
+		s.mirror.Progress = func(bytes int64) { c.reportCopied(s, bytes) }
+	} else {
+		s.mirror.Stored = s.isStored
+		s.stable = map[mirror.Version]bool{}
+		s.mirror.Stable = func(v mirror.Version) { s.stable[v] = true }
+	}
 	s.mirror.Room = func(ctx context.Context, bytes int64) error { return c.cfg.Disk.Need(ctx, c.cfg.Dir, bytes) }
 
 	if s.ID == "" {
 		s.mirror.Skip = func(path string, info fs.FileInfo) bool {
-			closed := isClosed(info, s.Directory.Grant)
+			if s.only == "" && !s.Fork.Wants(path) {
+				return true
+			}
+
+			closed := s.hides(info)
 			if closed {
 				s.skipped = path
 			}
@@ -392,11 +352,16 @@ func (c *capture) whileStopped(ctx context.Context) error {
 
 // whilePaused captures some of the sources.
 func (c *capture) whilePaused(ctx context.Context, which func(*source) bool) error {
-	if len(c.sources) == 1 && c.sources[0].image && !c.order.Together { // a snapshot is one moment by itself
+	written := slices.DeleteFunc(slices.Clone(c.sources), isStatic)
+	if len(written) == 1 && written[0].image && !c.order.Together { // a snapshot is one moment by itself
 		return c.finish(ctx, which)
 	}
 
-	return c.explain(c.cfg.Agent.WhilePaused(ctx, c.names(which), "a backup", c.maxPause(), func(ctx context.Context) error {
+	why := "a backup"
+	if c.forFork {
+		why = "a fork"
+	}
+	return c.explain(c.cfg.Agent.WhilePaused(ctx, c.names(which), why, c.maxPause(), func(ctx context.Context) error {
 		if c.order.Together {
 			if err := c.link.Await(ctx); err != nil {
 				return err
@@ -412,10 +377,14 @@ func (c *capture) maxPause() time.Duration {
 
 // finish captures some of the sources, which don't change meanwhile.
 func (c *capture) finish(ctx context.Context, which func(*source) bool) error {
-	var snapshot app.Snapshot
+	snapshot := app.Snapshot{Kind: app.SnapshotTransient}
+	if c.forFork {
+		snapshot = app.Snapshot{Kind: app.SnapshotFork, Name: c.order.Snapshot}
+	}
+
 	began := time.Now()
 	if ids := c.names(func(s *source) bool { return s.image && which(s) }); len(ids) > 0 {
-		taken, release, err := c.cfg.Volumes.Snapshot(ids, app.Snapshot{Kind: app.SnapshotTransient})
+		taken, release, err := c.cfg.Volumes.Snapshot(ids, snapshot)
 		if err != nil {
 			return fmt.Errorf("take a snapshot: %w", err)
 		}
@@ -487,6 +456,10 @@ const resticRoom = 48 << 20
 
 // explain adds the remedy to an error for too little time or room.
 func (c *capture) explain(err error) error {
+	if c.forFork {
+		return c.explainForFork(err)
+	}
+
 	var snapshots string
 	if i := slices.IndexFunc(c.sources, isPlain); i >= 0 {
 		snapshots = fmt.Sprintf(". With snapshots, it needs neither a pause nor a copy: 'ltc volume set %s --snapshots on'", c.sources[i].Key)

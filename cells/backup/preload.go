@@ -114,7 +114,7 @@ type fileAtRest struct {
 	bytes   int64
 }
 
-func (s *source) hides(info fs.FileInfo) bool { return s.ID == "" && isClosed(info, s.Directory.Grant) }
+func (s *source) hides(info fs.FileInfo) bool { return s.ID == "" && isClosedIn(info, s.Directory) }
 
 func (s *source) scan(ctx context.Context) (*inventory, error) {
 	top, err := s.live.File()
@@ -244,7 +244,7 @@ func (s *source) bytesToCopy(ctx context.Context) (sum int64, err error) {
 		return 0, nil
 	}
 	err = s.live.Walk(func(e safefs.Entry) error {
-		if s.hides(e) {
+		if s.hides(e) || !s.Fork.Wants(e.Path) {
 			return skip(e)
 		}
 		if !s.isStored(e.Path, e) {

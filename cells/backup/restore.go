@@ -105,6 +105,13 @@ func (j *job) fill(ctx context.Context, dir string) error {
 	}
 
 	err = safefs.In(dir, func(volume *safefs.Dir) error { return j.extract(ctx, n, volume) })
+	if s := j.order.ForFork; s != nil && err == nil {
+		var file string
+		if s.Directory.Grant.File {
+			file = path.Base(s.Directory.Source)
+		}
+		return adaptToFork(ctx, dir, *s, file)
+	}
 	if err != nil || n.Files.Digest == "" {
 		return err
 	}

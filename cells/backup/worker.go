@@ -5,6 +5,8 @@
 // A plain volume is captured as a mirror. Files whose content is in the repository already, because of the previous backup
 // or of preload, are only placeholders there. So nothing that the app does after the pause can affect the backup.
 //
+// A fork is captured in the same way, but into new volumes; see Worker.Fork.
+//
 // Start reading at Worker.BackUp. A Worker is safe for concurrent use.
 package backup
 
@@ -50,6 +52,16 @@ type Config struct {
 	// OpenGranted returns a handle to a mounted directory if the volume's grant is valid. Nil means that the cell
 	// mounts no granted directories.
 	OpenGranted func(project string, v app.Volume) (*os.File, error)
+
+	// Only forks need these. OpenHostPath returns a handle to a path if the cell lets apps read it.
+	OpenHostPath func(path string) (*os.File, error)
+	NFS          NFS
+}
+
+// NFS mounts NFS volumes. See cells.Volumes.
+type NFS interface {
+	Mount(ctx context.Context, v app.Volume, holder string) (dir string, err error)
+	Release(holder string) error
 }
 
 // The directories in Config.Dir.
@@ -104,20 +116,28 @@ type job struct {
 	drafts map[string][]byte // the encrypted snapshots, by ID
 }
 
-// run calls do with a job, and cleans up after it. The context ends when the session breaks.
+// run is runJob for work that needs restic.
 func (w *Worker) run(ctx context.Context, session sessions.Conn, o sessions.BackupOrder, do func(context.Context, *job) error) error {
+	return w.runJob(ctx, session, o, func(ctx context.Context, j *job) error {
+		if err := restic.Installed(); err != nil {
+			return err
+		}
+		return do(ctx, j)
+	})
+}
+
+// runJob calls do with a job, and cleans up after it. The context ends when the session breaks.
+func (w *Worker) runJob(ctx context.Context, session sessions.Conn, o sessions.BackupOrder, do func(context.Context, *job) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
 	link, ctx := sessions.CellBackupLink(ctx, session)
 	j := &job{Worker: w, order: o, link: link, repo: restic.Repository{Handler: link.Repository(), Password: o.Password}}
 	j.drafts = map[string][]byte{}
-	err := restic.Installed()
-	if err == nil {
-		dir := filepath.Join(w.cfg.Dir, workDir, app.NewGUID())
-		defer w.remove(dir)
-		j.dir, err = safefs.Make(dir, 0o700)
-	}
+	var err error
+	dir := filepath.Join(w.cfg.Dir, workDir, app.NewGUID())
+	defer w.remove(dir)
+	j.dir, err = safefs.Make(dir, 0o700)
 	if err == nil {
 		err = errors.Join(do(ctx, j), j.dir.Close())
 	}

@@ -20,7 +20,7 @@ import (
 
 // nobody is the host's user without any rights. The root of a container is this user in
 // directories of the host.
-const nobody = 65534
+const nobody = cells.NobodyID
 
 // addHostMounts adds files and directories of the host, with the same users as on the host except for root. Each source
 // is first attached to a private directory, because a container that can write to a parent directory could swap in a

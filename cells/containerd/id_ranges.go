@@ -3,6 +3,7 @@ package containerd
 import (
 	"errors"
 	"hash/fnv"
+	"lattice/cells"
 	"strings"
 	"sync"
 )
@@ -10,8 +11,8 @@ import (
 // Host user IDs for containers: a part of the ID space that neither useradd,
 // /etc/subuid nor systemd uses, divided into ranges of the usual size.
 const (
-	firstID   = 0x70000000
-	rangeSize = 1 << 16
+	firstID   = cells.FirstContainerID
+	rangeSize = cells.IDRangeSize
 	maxRanges = (0x7ffe0000 - firstID) / rangeSize
 )
 

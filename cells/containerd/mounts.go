@@ -32,18 +32,34 @@ func (r *Runtime) addMounts(ctx context.Context, spec *specs.Spec, s cells.Spec,
 		owner := base
 		if base != 0 && r.supportsIDMap(m.Dir) {
 			owner = 0
+		}
+		isMapped := owner != base
+
+		onDisk := *u
+		uid, gid := grantedOwner(m)
+		asOwner := isMapped && uid != 0 && runsAs(spec.Process, uid)
+		if asOwner {
+			onDisk.Uid, onDisk.Gid = swapID(u.Uid, uid), swapID(u.Gid, gid)
+		} else if isMapped {
 			out.Options = append(out.Options, "idmap")
 			out.UIDMappings = spec.Linux.UIDMappings
 			out.GIDMappings = spec.Linux.GIDMappings
 		}
 		if !m.NFS {
-			if err := r.prepareVolume(ctx, s.GUID, img, m, u, owner); err != nil {
+			if err := r.prepareVolume(ctx, s.GUID, img, m, &onDisk, owner); err != nil {
 				return fmt.Errorf("volume at %s: %w", m.Path, err)
 			}
 		}
 		if m.Subpath != "" {
 			out.Source = filepath.Join(r.hostMountsDir(), fmt.Sprintf("%s-subpath-%d", s.GUID, i))
 			if err := attachSubpath(m, out.Source); err != nil {
+				return fmt.Errorf("volume at %s: %w", m.Path, err)
+			}
+		}
+		if asOwner {
+			source := out.Source
+			out.Source = filepath.Join(r.hostMountsDir(), fmt.Sprintf("%s-owner-%d", s.GUID, i))
+			if err := r.attachAsOwner(source, out.Source, uid, gid, base); err != nil {
 				return fmt.Errorf("volume at %s: %w", m.Path, err)
 			}
 		}

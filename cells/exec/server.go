@@ -184,6 +184,8 @@ func (s *Server) handle(ctx context.Context, link sessions.Conn, w sessions.Pend
 		err = s.cfg.Volumes.ReceiveVolume(ctx, *r.Volume, sessions.ReadStream(link, sessions.ChanStdin))
 	case sessions.KindBackUp:
 		err = s.cfg.Backups.BackUp(ctx, link, *r.Backup)
+	case sessions.KindFork:
+		err = s.cfg.Backups.Fork(ctx, link, *r.Backup)
 	case sessions.KindRestore:
 		err = s.cfg.Backups.Restore(ctx, link, *r.Volume, *r.Backup)
 	case sessions.KindMeasureVolume:

@@ -17,8 +17,9 @@ type Volumes interface {
 	MakeRoom(ctx context.Context, t app.VolumeTransfer) error
 }
 
-// Backups serves the sessions in which the cell runs restic.
+// Backups serves the sessions in which the cell runs restic, or captures data for a fork.
 type Backups interface {
+	Fork(ctx context.Context, link sessions.Conn, o sessions.BackupOrder) error
 	BackUp(ctx context.Context, link sessions.Conn, o sessions.BackupOrder) error
 	Restore(ctx context.Context, link sessions.Conn, t app.VolumeTransfer, o sessions.BackupOrder) error
 }

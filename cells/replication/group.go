@@ -199,7 +199,7 @@ func (g *group) snapshot(ctx context.Context, ids []string, p purpose) (name str
 	return name, err
 }
 
-// prune deletes the transient snapshots that no copy needs, including leftovers of other operations.
+// prune deletes the hidden snapshots that no copy needs, including leftovers of other operations.
 func (g *group) prune() {
 	g.snapshotting.Lock()
 	defer g.snapshotting.Unlock()
@@ -207,7 +207,7 @@ func (g *group) prune() {
 	members, _ := g.members() // empty while the group isn't ready
 	for _, m := range members {
 		for _, s := range m.snapshots {
-			if s.Kind != app.SnapshotTransient || g.needs(m, s) {
+			if !s.Kind.IsHidden() || g.needs(m, s) {
 				continue
 			}
 			err := g.r.cfg.Volumes.DeleteSnapshot(m.ID, s.Name)

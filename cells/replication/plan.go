@@ -59,7 +59,7 @@ func newestHead(snapshots []app.Snapshot, epoch uint64) (head app.Snapshot) {
 	return head
 }
 
-// travels reports whether users see a snapshot, and copies get it.
+// travels reports whether copies get a snapshot besides the heads.
 func travels(s app.Snapshot) bool {
 	return s.Kind != app.SnapshotTransient && s.Kind != app.SnapshotStranded
 }

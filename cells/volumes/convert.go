@@ -162,7 +162,7 @@ func (p *pass) convert(ctx context.Context) {
 func (p *pass) beginConversion(ctx context.Context, g goal) (*conversion, error) {
 	v := p.v
 	have, isImage := v.Image(g.id)
-	if !g.primary || g.image == isImage || (isImage && (!have.Live || have.Epoch != g.epoch)) {
+	if !g.primary || g.image == isImage || v.SharesImage(g.id) || (isImage && (!have.Live || have.Epoch != g.epoch)) {
 		return nil, nil
 	}
 
@@ -311,9 +311,15 @@ func (v *Volumes) settle(im *image) error {
 	)
 }
 
-// retire unmounts a locked image, and renames its directory.
-func (v *Volumes) retire(im *image, to string) error {
-	if err := errors.Join(btrfs.Unmount(im.dir.mount()), v.removeNote(im.id, im.rec.Key)); err != nil {
+// retire renames the directory of a locked image, which it unmounts unless it has forks.
+func (v *Volumes) retire(im *image, to string) (err error) {
+	hasForks := len(im.rec.Forks) > 0
+	if hasForks {
+		defer v.lock(imageName(to))()
+	} else {
+		err = btrfs.Unmount(im.dir.mount())
+	}
+	if err := errors.Join(err, v.removeNote(im.id, im.rec.Key)); err != nil {
 		return err
 	}
 
@@ -327,6 +333,9 @@ func (v *Volumes) retire(im *image, to string) error {
 	var wasLast bool
 	v.update(func() {
 		delete(v.images, im.id)
+		if hasForks {
+			v.images[imageName(to)] = im.retired(to)
+		}
 		wasLast = len(v.images) == 0
 	})
 	if wasLast {
@@ -336,8 +345,13 @@ func (v *Volumes) retire(im *image, to string) error {
 	return v.sync()
 }
 
-// removeImage deletes a locked image.
+// removeImage deletes a locked image, except for the forks in it.
 func (v *Volumes) removeImage(im *image) error {
+	if len(im.rec.Forks) > 0 {
+		old := v.oldForm(im.id) + imageSuffix
+		return v.inOrder(func() error { return v.retire(im, old) }, func() error { return v.removeOldForm(old) })
+	}
+
 	trash := filepath.Join(v.dir, trashPrefix+app.NewGUID())
 	if err := v.retire(im, trash); err != nil {
 		return err
@@ -356,7 +370,7 @@ func (v *Volumes) removeOldForms(due func(id string, converted time.Time) bool) 
 		id, when, _ := strings.Cut(strings.TrimSuffix(e.Name(), imageSuffix), oldInfix)
 		at, notOld := time.Parse(oldTimeFormat, strings.ReplaceAll(when, "-", "."))
 		if notOld == nil && app.IsVolumeID(id) && due(id, at) {
-			err = errors.Join(err, removeTree(filepath.Join(v.dir, e.Name())))
+			err = errors.Join(err, v.removeOldForm(filepath.Join(v.dir, e.Name())))
 		}
 	}
 	return err

@@ -123,10 +123,14 @@ func (v *Volumes) Ready(id string, epoch uint64) error {
 	if im != nil {
 		rec = im.rec
 		failed = im.failed
+	} else if shared := v.sharedImageLocked(id); shared != nil {
+		failed = shared.failed
 	}
 	v.mu.Unlock()
 
 	switch {
+	case im == nil && failed:
+		return v.failure()
 	case im == nil, im.damaged != nil:
 		return nil // Open knows what to do
 	case failed:

@@ -29,6 +29,7 @@ import (
 //	ID.image/volume.btrfs                the image, mounted at mnt
 //	ID.image/mnt/live/data               mounted by containers; live is a subvolume
 //	ID.image/mnt/snapshots/DIR/NAME/data the same in a snapshot
+//	ID.image/mnt/forks/OTHER/data        the volume of a fork; see forks.go
 //
 // Things are synced before entering the record, and deleted after leaving the record.
 const (
@@ -57,7 +58,10 @@ type image struct {
 	hadRoomAt time.Time // when its disk was last seen not to be full
 	changedIn uint64    // the last transaction that noteLateWrites has seen; 0 unless the disk is failing
 
-	pins sync.Map // the keys are *pin; needs no lock
+	forkLimits map[string]int // the limits that are in effect, in MiB, by ID; a missing one is unknown
+
+	pins   sync.Map // the keys are *pin; needs no lock
+	former *image   // what a retired image was before, whose pins still count; may be nil; constant
 }
 
 // reported returns the record to report. A ruined copy offers no snapshots, so as not to pass for current. The caller
@@ -230,15 +234,23 @@ func (v *Volumes) sweep(im *image) error {
 	dirs = slices.DeleteFunc(dirs, func(e fs.DirEntry) bool {
 		return slices.ContainsFunc(im.rec.Snapshots, func(s storedSnapshot) bool { return s.Dir == e.Name() })
 	})
+	forks, err := im.leftoverForks()
+	if err != nil {
+		return err
+	}
+
 	_, noLive := os.Lstat(im.dir.live())
 	dropLive := !im.rec.Live && noLive == nil
-	if !im.synced && (len(dirs) > 0 || dropLive) {
+	if !im.synced && (len(dirs)+len(forks) > 0 || dropLive) {
 		if err := v.save(im, im.rec); err != nil {
 			return err
 		}
 	}
 
 	var errs []error
+	for _, path := range forks {
+		errs = append(errs, btrfs.Delete(path))
+	}
 	if dropLive {
 		errs = append(errs, btrfs.Delete(im.dir.live()))
 	}
@@ -409,7 +421,7 @@ func (v *Volumes) Create(ctx context.Context, id string, k app.VolumeKey, asImag
 
 func (v *Volumes) checkAbsent(id string) error {
 	_, found, err := v.findPlain(id)
-	if found || v.lookup(id) != nil {
+	if found || v.lookup(id) != nil || v.SharesImage(id) {
 		return app.Conflict("cell %s already has volume %s", v.Cell, id)
 	}
 	return err

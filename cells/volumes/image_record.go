@@ -13,6 +13,7 @@ type record struct {
 	Epoch     uint64           `json:"epoch"`
 	Live      bool             `json:"live"`
 	Snapshots []storedSnapshot `json:"snapshots,omitempty"` // sorted by epoch, then time
+	Forks     []storedFork     `json:"forks,omitempty"`
 
 	// Written is the btrfs.Info.Written of the live data just after the data was last snapshotted, or created from a
 	// snapshot.

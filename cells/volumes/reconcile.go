@@ -348,6 +348,11 @@ func (v *Volumes) beginEpoch(im *image, g goal) error {
 // tend does the maintenance of an image that is possible while containers are running.
 func (v *Volumes) tend(g goal) error {
 	defer v.lock(g.id)()
+	if shared, unlock := v.lockSharedImage(g.id); shared != nil {
+		defer unlock()
+		return v.tendFork(shared, g)
+	}
+
 	im, err := v.image(g.id)
 	if im == nil {
 		return err
@@ -375,7 +380,12 @@ func (v *Volumes) tend(g goal) error {
 	if !im.swept {
 		err = v.sweep(im)
 	}
-	err = errors.Join(err, v.trim(im), v.rename(im, g.key), btrfs.Grow(im.dir.file(), im.dir.mount(), v.imageSize()), v.limit(im, g.limitMB))
+	err = errors.Join(err, v.trim(im), btrfs.Grow(im.dir.file(), im.dir.mount(), v.imageSize()), v.liftForkLimits(im))
+	if isRetired(im.id) {
+		return err
+	}
+
+	err = errors.Join(err, v.rename(im, g.key), v.limit(im, g.limitMB))
 	switch {
 	case err != nil, im.rec.Epoch != g.epoch:
 		return err
@@ -384,7 +394,7 @@ func (v *Volumes) tend(g goal) error {
 	case !im.rec.Live && g.primary:
 		return fmt.Errorf("cell %s only has a copy of it: roll back to one of its snapshots", v.Cell)
 	}
-	return checkUsage(im)
+	return checkUsage(im.dir.live(), im.rec.Key, im.limitMB)
 }
 
 // strandUnsent strands the permanent snapshots of a locked copy that the primary may never have got, such as a snapshot

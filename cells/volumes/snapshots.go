@@ -41,7 +41,7 @@ func (im *image) isPinned(dir string) bool {
 			return true
 		}
 	}
-	return false
+	return im.former != nil && im.former.isPinned(dir)
 }
 
 // Image returns the state of a volume with snapshots.
@@ -161,7 +161,7 @@ func (v *Volumes) Snapshot(ids []string, s app.Snapshot) (app.Snapshot, func(), 
 func checkRoomForSnapshot(im *image, limitMB int) error {
 	space := diskspace.Measure(im.dir.mount())
 	most := 2*int64(limitMB)<<20 + 1<<30
-	if used := space.Total - space.Free; limitMB > 0 && used > most {
+	if used := space.Total - space.Free; limitMB > 0 && used > most+im.forkBytes() {
 		return fmt.Errorf("volume %s and its snapshots take %s, and its size limit allows %s: remove some snapshots, or raise the limit: %w",
 			im.rec.Key, human.Size(used), human.Size(most), app.ErrConflict)
 	}
@@ -266,7 +266,7 @@ func (v *Volumes) DeleteSnapshot(id, name string) error {
 	err = v.underDesired(id, func(d app.DesiredVolume) error {
 		pending := d.Epoch > im.rec.Epoch && (im.rec.Live || d.Primary == v.Cell)
 		fenced := d.Fence != 0 && !im.rec.Live && s.Kind != app.SnapshotStranded
-		if (im.isPinned(s.Dir) && s.Kind == app.SnapshotTransient) || (pending && d.Base == name) || fenced {
+		if (im.isPinned(s.Dir) && s.Kind.IsHidden()) || (pending && d.Base == name) || fenced {
 			return app.Conflict("snapshot %s of volume %s is in use, so try again later", name, im.rec.Key)
 		}
 		return v.save(im, im.rec.without(name))

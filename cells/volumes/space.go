@@ -30,7 +30,14 @@ func (v *Volumes) limit(im *image, mb int) error {
 	if mb < 0 || mb == im.limitMB {
 		return nil
 	}
-	if err := btrfs.SetLimit(subvolume, int64(mb)<<20); err != nil {
+	var err error
+	if mb == 0 && slices.ContainsFunc(im.rec.Forks, func(f storedFork) bool { return v.forkLimitMB(f) > 0 }) {
+		err = btrfs.ClearLimit(subvolume)
+	} else {
+		clear(im.forkLimits)
+		err = btrfs.SetLimit(subvolume, int64(mb)<<20)
+	}
+	if err != nil {
 		return fmt.Errorf("set the size limit of volume %s: %w", im.rec.Key, err)
 	}
 
@@ -38,17 +45,17 @@ func (v *Volumes) limit(im *image, mb int) error {
 	return nil
 }
 
-// checkUsage returns an error if a locked, mounted image has reached its limit.
-func checkUsage(im *image) error {
-	if im.limitMB <= 0 {
+// checkUsage returns an error if a volume in a locked, mounted image has reached its limit.
+func checkUsage(subvolume string, k app.VolumeKey, limitMB int) error {
+	if limitMB <= 0 {
 		return nil
 	}
 
-	limit := int64(im.limitMB) << 20
-	used, err := btrfs.Usage(im.dir.live())
+	limit := int64(limitMB) << 20
+	used, err := btrfs.Usage(subvolume)
 	if err == nil && used >= limit-min(limit/10, 4<<20) { // writes fail a little earlier, because they reserve room for metadata
 		return fmt.Errorf("it has reached its size limit of %s: delete files, or raise the limit with 'ltc volume set %s --size %dM'",
-			human.Size(limit), im.rec.Key, 2*im.limitMB)
+			human.Size(limit), k, 2*limitMB)
 	}
 	return err
 }
@@ -157,7 +164,17 @@ func (p *pass) recover(ctx context.Context, g goal) error {
 	}
 
 	failed := im != nil && im.failed
+	var forks []goal
+	if failed {
+		for _, f := range im.rec.Forks {
+			forks = append(forks, goal{id: f.ID})
+		}
+	}
 	unlock()
+
+	if len(forks) > 0 { // at once, because a move also has to mount the image again; Ready keeps them from starting
+		err = cmp.Or(err, p.whileStopped(ctx, forks, true, func() error { return nil }))
+	}
 	if !failed || v.diskIsFull() {
 		return err
 	}
@@ -202,6 +219,7 @@ func (v *Volumes) remount(im *image) error {
 
 	im.swept = false
 	im.limitMB = -1
+	clear(im.forkLimits)
 	v.update(func() { im.failed, im.ruined = false, false })
 	return nil
 }

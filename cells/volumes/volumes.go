@@ -93,6 +93,8 @@ func Open(dir, state string) (*Volumes, error) {
 			}
 		} else if id, ok := strings.CutSuffix(e.Name(), imageSuffix); ok && app.IsVolumeID(id) {
 			v.images[id] = v.loadImage(id, entries)
+		} else if ok && isRetired(id) {
+			v.loadRetired(id)
 		}
 	}
 
@@ -134,6 +136,10 @@ func (v *Volumes) Open(id string, k app.VolumeKey, must bool) (string, error) {
 		return "", app.Invalid("invalid volume %s with ID %q", k, id)
 	}
 	defer v.lock(id)()
+	if shared, unlock := v.lockSharedImage(id); shared != nil {
+		defer unlock()
+		return v.openFork(shared, storedFork{id, k})
+	}
 
 	im, err := v.image(id)
 	if err != nil {
@@ -209,6 +215,12 @@ func (v *Volumes) openImage(id string, k app.VolumeKey) (string, error) {
 // Dir is described in cells.VolumeImages.
 func (v *Volumes) Dir(id string) (string, error) {
 	defer v.lock(id)()
+	if shared, unlock := v.lockSharedImage(id); shared != nil {
+		defer unlock()
+		_, err := v.mounted(shared.id)
+		return shared.dir.forkData(id), err
+	}
+
 	im, err := v.image(id)
 	if err != nil {
 		return "", err
@@ -262,14 +274,18 @@ func (v *Volumes) List() ([]app.ReportedVolume, error) {
 	v.mu.Unlock()
 
 	for id, rec := range records {
-		if _, isPlain := byID[id]; rec.Key.IsValid() && !(isPlain && rec.Switching) {
+		if _, isPlain := byID[id]; rec.Key.IsValid() && !isRetired(id) && !(isPlain && rec.Switching) {
 			byID[id] = app.ReportedVolume{ID: id, VolumeKey: rec.Key, Image: new(rec.describe(v.imageDir(id)))}
 		}
 	}
 
+	for _, r := range v.listForks() {
+		byID[r.ID] = r
+	}
+
 	all := []app.ReportedVolume{}
 	for _, r := range byID {
-		r.Problem = problems[r.ID]
+		r.Problem = cmp.Or(r.Problem, problems[r.ID])
 		r.Unwritable = troubles[r.ID].unwritable
 		r.WritesEndedAt = troubles[r.ID].writesEndedAt
 		if r.Image == nil || r.Image.Live {
@@ -288,6 +304,9 @@ func (v *Volumes) List() ([]app.ReportedVolume, error) {
 
 // dirOf returns where the files of a listed volume are, if it's mounted.
 func (v *Volumes) dirOf(r app.ReportedVolume) string {
+	if r.SharedImage != "" {
+		return v.imageDir(r.SharedImage).forkData(r.ID)
+	}
 	if r.Image != nil {
 		return v.imageDir(r.ID).data()
 	}
@@ -314,6 +333,11 @@ func (v *Volumes) Size(ctx context.Context, r app.ReportedVolume) (int64, error)
 // Remove deletes a named volume with all its data, including snapshots and any data kept from before a conversion.
 func (v *Volumes) Remove(id string) error {
 	defer v.lock(id)()
+	if shared, unlock := v.lockSharedImage(id); shared != nil {
+		defer unlock()
+		return v.removeFork(shared, id)
+	}
+
 	err := v.removeOldForms(func(of string, _ time.Time) bool { return of == id })
 	if im := v.lookup(id); im != nil && err == nil {
 		err = v.removeImage(im)

@@ -119,6 +119,8 @@ func (s *State) desiredVolume(v app.StoredVolume, cell string) (app.DesiredVolum
 	case s.observedVolume(v).IsRival(cell), v.Cell == app.UnknownCell && s.view().Reports[cell].Volumes == nil:
 		return d, false // it may turn out to be the primary
 	case d.Policy.Snapshots || v.DropSnapshots:
+	case s.isInFork(v) && cell == v.Cell && (d.Policy.SizeMB > 0 || s.ImageOf(v) != nil):
+		d.Policy.Snapshots = s.ImageOf(v) != nil // an image of its own stays one, also without a limit
 	case cell == v.Cell:
 		return d, false // the zero policy would delete snapshots that it hasn't reported yet
 	default:

@@ -140,7 +140,7 @@ type Drain struct {
 }
 
 // Drains returns the groups that have to leave their cells, sorted by ID. Groups with a plain directory stay, and so do the
-// groups of global apps. They are followed by the groups that move on after a failover.
+// groups of global apps. They are followed by the groups of forks, and by those that move on after a failover.
 func (vc *Controller) Drains() []Drain {
 	vc.cfg.Mu.Lock()
 	defer vc.cfg.Mu.Unlock()
@@ -178,7 +178,7 @@ func (s *State) volumeDrains() (all []Drain) {
 		all = append(all, d)
 	}
 
-	return all
+	return append(all, s.forkDrains()...)
 }
 
 // hasUnwritable reports whether any cell can't write a volume.

@@ -140,6 +140,11 @@ func (s *State) applyVolumeReport(r wire.CellReport, counts cellreport.VolumeCou
 		known, ok := s.records[v.ID]
 		switch {
 		case v.Disputed:
+		case s.isStaged(v):
+			if counts.HasRoom(r.Cell, v) {
+				counts[r.Cell]++
+				s.discardStaged(c, r.Cell, v)
+			}
 		case !ok && at[v.VolumeKey] == "" && !counts.HasRoom(r.Cell, v):
 			s.cluster.Warn(r.Cell, cellreport.Objections{"it has too many volumes that the brain doesn't know, so the rest count as spare"})
 		case v.Image != nil && !v.Image.Live: // a copy

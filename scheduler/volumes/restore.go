@@ -8,11 +8,11 @@ import (
 	"lattice/app"
 )
 
-// RestoresAsImage reports whether a volume should have snapshots, and is on a cell that supports snapshots.
+// RestoresAsImage reports whether a volume should have snapshots or a size limit, and is on a cell that supports snapshots.
 func (vc *Controller) RestoresAsImage(v app.StoredVolume) bool {
 	vc.cfg.Mu.Lock()
 	defer vc.cfg.Mu.Unlock()
-	return vc.state.Policy(v).Snapshots && vc.state.view().Reports[v.Cell].Snapshots
+	return vc.state.Policy(v) != app.VolumePolicy{} && vc.state.view().Reports[v.Cell].Snapshots
 }
 
 // SizeLimitMB returns the size limit that a volume has or will get, in MiB, or 0 if it has none.
@@ -40,6 +40,8 @@ func (vc *Controller) Reserve(v app.StoredVolume) (release func(), err error) {
 		vc.cfg.Mu.Lock()
 		defer vc.cfg.Mu.Unlock()
 		delete(vc.state.reserved, v.ID)
+		vc.state.reportsPending = true // see StagingKey
+		vc.state.cluster.RequestPlan()
 	}, nil
 }
 

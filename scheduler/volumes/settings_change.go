@@ -73,6 +73,10 @@ func (s *State) planVolumeSettings(r app.VolumeSettingsChange) (c app.StoreChang
 		}
 	}
 
+	if err := s.checkForkSettings(r); err != nil {
+		return c, err
+	}
+
 	if r.Cluster {
 		c.PutVolumeSettings = new(r.Apply(s.clusterSettings))
 		err = r.CheckWayBack("the cluster", app.ResolveVolumeSettings(*c.PutVolumeSettings))
@@ -173,7 +177,7 @@ func (s *State) snapshotsLost(v app.StoredVolume, drop bool, after app.VolumePol
 	for _, snap := range cmp.Or(s.ImageOf(v), &app.VolumeImage{}).Snapshots {
 		seen[snap.Kind]++
 		automatic := snap.Kind == app.SnapshotScheduled || snap.Kind == app.SnapshotUpdate
-		if (drop && snap.Kind != app.SnapshotTransient) || (automatic && seen[snap.Kind] > after.KeepSnapshots) {
+		if (drop && !snap.Kind.IsHidden()) || (automatic && seen[snap.Kind] > after.KeepSnapshots) {
 			lost++
 		}
 	}

@@ -22,7 +22,7 @@ func (vc *Controller) WithSnapshots() (all []SnapshotVolume) {
 	for cell, r := range vc.state.view().Reports {
 		for _, reported := range r.Volumes {
 			if image := reported.Image; image != nil && image.Live {
-				if v := vc.state.records[reported.ID]; v.Cell == cell && !v.Removing {
+				if v := vc.state.records[reported.ID]; v.Cell == cell && !v.Removing && !vc.state.isInFork(v) {
 					all = append(all, SnapshotVolume{v, vc.state.Policy(v), image.Snapshots, vc.state.held[v.ID] != "" || image.Epoch != v.Epoch})
 				}
 			}
@@ -33,7 +33,7 @@ func (vc *Controller) WithSnapshots() (all []SnapshotVolume) {
 	return all
 }
 
-// ReportedSnapshot returns a non-transient snapshot of a volume, keyed by the cells that report the snapshot.
+// ReportedSnapshot returns a visible snapshot of a volume, keyed by the cells that report the snapshot.
 func (vc *Controller) ReportedSnapshot(id, name string) map[string]app.Snapshot {
 	vc.cfg.Mu.Lock()
 	defer vc.cfg.Mu.Unlock()
@@ -45,7 +45,7 @@ func (vc *Controller) ReportedSnapshot(id, name string) map[string]app.Snapshot 
 				continue
 			}
 			for _, snapshot := range v.Image.Snapshots {
-				if snapshot.Name == name && snapshot.Kind != app.SnapshotTransient {
+				if snapshot.Name == name && !snapshot.Kind.IsHidden() {
 					found[cell] = snapshot
 				}
 			}

@@ -20,7 +20,7 @@ func (vc *Controller) List() []app.VolumeStatus {
 	told := map[string]map[string]app.ReportedVolume{} // by ID and cell
 	for cell, r := range vc.state.view().Reports {
 		for _, v := range r.Volumes {
-			if v.Disputed {
+			if v.Disputed || vc.state.isStaged(v) {
 				continue
 			}
 			if told[v.ID] == nil {
@@ -42,6 +42,8 @@ func (vc *Controller) List() []app.VolumeStatus {
 		st.Restricted = slices.Contains(edited, app.ProjectOf(v.Owner()))
 		if told[id][v.Cell].Image != nil {
 			st.Dir = "cell/volumes/" + id + ".image/mnt/live/data"
+		} else if shared := told[id][v.Cell].SharedImage; shared != "" {
+			st.Dir = "cell/volumes/" + shared + ".image/mnt/forks/" + id + "/data"
 		}
 		delete(told[id], v.Cell)
 		all = append(all, st)
@@ -113,13 +115,13 @@ func (s *State) describeCopies(all []app.VolumeStatus) {
 		st.Policy = s.groupPolicy(st.StoredVolume)
 		st.Group = g.ids[0]
 		if r := s.reported[st.ID][st.Cell]; r != nil {
-			st.Image = withoutTransient(r.Image)
+			st.Image = withoutHidden(r.Image)
 			st.Problem = r.Problem
 		}
 		if fault := s.view().Reports[st.Cell].DiskFault; fault.IsBroken() {
 			st.Problem = fault.Text(st.Cell)
 		}
-		if !st.Policy.Snapshots && !s.isManaged(st.StoredVolume) {
+		if !st.Policy.Snapshots && !s.isManaged(st.StoredVolume) && drains[st.Group].ID == "" {
 			continue
 		}
 
@@ -138,12 +140,12 @@ func (s *State) describeCopies(all []app.VolumeStatus) {
 	}
 }
 
-func withoutTransient(image *app.VolumeImage) *app.VolumeImage {
+func withoutHidden(image *app.VolumeImage) *app.VolumeImage {
 	if image == nil {
 		return nil
 	}
 	shown := *image
-	shown.Snapshots = slices.DeleteFunc(slices.Clone(image.Snapshots), func(s app.Snapshot) bool { return s.Kind == app.SnapshotTransient })
+	shown.Snapshots = slices.DeleteFunc(slices.Clone(image.Snapshots), func(s app.Snapshot) bool { return s.Kind.IsHidden() })
 	return &shown
 }
 

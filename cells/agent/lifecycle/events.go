@@ -307,6 +307,7 @@ const (
 	FailureNetworkGone                        // the container whose network the instance shares has ended
 	FailureRecalled                           // a volume's directory has to be replaced
 	FailureNoRoom                             // a build is filling the disk, and is killed at once
+	FailureEvicted                            // a fork is in the way of other apps, is killed at once, and starts again later
 
 	failureLost    // the process ended together with the machine
 	failureTimeout // a task has run for too long

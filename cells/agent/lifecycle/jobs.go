@@ -243,7 +243,7 @@ func (m *machine) fail(f *Failure) {
 		return
 	}
 	m.process.failure = f
-	if f.Kind == FailureNoRoom {
+	if f.Kind == FailureNoRoom || f.Kind == FailureEvicted {
 		m.process.killAt = m.now
 	}
 }

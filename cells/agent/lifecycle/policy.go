@@ -84,7 +84,7 @@ func (appPolicy) afterEnd(m *machine, o outcome) {
 	if o.interrupted() {
 		return
 	}
-	if o.Kind == FailureRecalled {
+	if o.Kind == FailureRecalled || o.Kind == FailureEvicted {
 		m.log(fmt.Sprintf("stopped (%d): %s; %s", m.Crashes, o.Reason, nextStartText(0)))
 		return
 	}
@@ -134,7 +134,8 @@ func (p servicePolicy) afterEnd(m *machine, o outcome) {
 	lifetime := elapsedSince(m.Container.StartedAt, m.now)
 	ordered := o.ordered || m.Again
 	endedBySignal := o.ran() && !ordered && m.now.Sub(o.signalledAt) < max(time.Duration(a.StopGrace), app.DefaultStopGrace)
-	blameless := o.Kind == FailureNetworkGone || o.Kind == FailureRecalled || (o.Kind == failureLost && a.Restart != app.RestartNever)
+	gaveWay := o.Kind == FailureRecalled || o.Kind == FailureEvicted
+	blameless := o.Kind == FailureNetworkGone || gaveWay || (o.Kind == failureLost && a.Restart != app.RestartNever)
 	neverWorked := !o.ran() && o.Cause == app.CauseCommand && m.Restarts == 0
 	p.recordExit(m, o)
 
@@ -225,7 +226,7 @@ func (p taskPolicy) afterEnd(m *machine, o outcome) {
 		p.finish(m, fmt.Sprintf("did not end within %s, so it was stopped", limit))
 	case o.Kind == FailureRecalled:
 		p.finish(m, "it was stopped, because its volume was rolled back, failed over or had to be mounted again")
-	case o.Kind == FailureNoRoom:
+	case o.Kind == FailureNoRoom, o.Kind == FailureEvicted:
 		p.finish(m, "it was stopped because "+o.Reason)
 	default:
 		p.finish(m, o.Reason+", so it was stopped")

@@ -162,6 +162,17 @@ func SetLimit(subvolume string, bytes int64) error {
 	return ioctl("limit", subvolume, iocQgroupLimit, &[6]uint64{0, maxReferenced, uint64(bytes)}) // 0: its own group
 }
 
+// ClearLimit removes the limit of one subvolume, and leaves the accounting as it is.
+func ClearLimit(subvolume string) error {
+	const maxReferenced, none = 1, 1<<64 - 1
+
+	err := ioctl("remove the limit of", subvolume, iocQgroupLimit, &[6]uint64{0, maxReferenced, none})
+	if errors.Is(err, unix.ENOTCONN) || errors.Is(err, unix.EINVAL) { // accounting is off
+		return nil
+	}
+	return err
+}
+
 // Usage returns the bytes that count towards a subvolume's limit, or 0 if the kernel doesn't say. If the kernel has
 // lost count, Usage starts a rescan.
 func Usage(subvolume string) (int64, error) {

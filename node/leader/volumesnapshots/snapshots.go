@@ -9,6 +9,7 @@
 package volumesnapshots
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -18,6 +19,7 @@ import (
 	"sync"
 
 	"lattice/app"
+	"lattice/app/fork"
 	"lattice/app/sessions"
 	"lattice/exec"
 	"lattice/internal/notify"
@@ -152,6 +154,10 @@ func (k *Keeper) awaitArrival(ctx context.Context, ids []string) {
 
 // notAnImage returns why no snapshots can be taken of a volume.
 func (k *Keeper) notAnImage(v app.StoredVolume) error {
+	if p := k.sched.Project(app.ProjectOf(v.Owner())); p.Fork != nil {
+		return fork.Refusal(p, "snapshots")
+	}
+
 	for _, st := range k.volumes.List() {
 		switch {
 		case st.ID != v.ID || st.Cell != v.Cell:
@@ -287,7 +293,7 @@ func (k *Keeper) remove(ctx context.Context, group []app.StoredVolume, name stri
 // replaced.
 func (k *Keeper) CloneSnapshot(ctx context.Context, id, name string, key app.VolumeKey) (app.SnapshotSet, error) {
 	v, err := k.volumes.Find(id, app.VolumeKey{})
-	if err != nil {
+	if err := cmp.Or(err, k.CheckEntry(ctx, v.VolumeKey), k.CheckEntry(ctx, key)); err != nil {
 		return app.SnapshotSet{}, err
 	}
 

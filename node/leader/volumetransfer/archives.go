@@ -13,8 +13,8 @@ import (
 
 // Archive saves a volume as an archive if restic or the passphrase is missing. Otherwise the result is the zero value.
 func (b *Backups) Archive(ctx context.Context, id string) (app.VolumeBackup, error) {
-	if b.repos.Ready() == nil {
-		return app.VolumeBackup{}, nil
+	if err := b.refuseInFork("", nil, id); err != nil || b.repos.Ready() == nil {
+		return app.VolumeBackup{}, err
 	}
 	backup, err := b.archive(ctx, id, app.VolumeBackupPlan{ProjectOwned: !app.PrincipalFromContext(ctx).IsAdmin()})
 	sources := b.sources(api.BackupRequest{Volumes: []string{id}})

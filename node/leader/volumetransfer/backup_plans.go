@@ -23,7 +23,7 @@ const (
 
 // PlanVolume sets when a volume is backed up; an empty Cron removes the plan.
 func (b *Backups) PlanVolume(ctx context.Context, id string, p app.VolumeBackupPlan) error {
-	if err := b.repos.Ready(); err != nil && p.Cron != "" {
+	if err := cmp.Or(b.refuseInFork("", nil, id), b.repos.Ready()); err != nil && p.Cron != "" {
 		return err
 	}
 	return b.vc.volumes.PlanBackups(ctx, id, p)
@@ -34,7 +34,7 @@ func (b *Backups) PlanVolume(ctx context.Context, id string, p app.VolumeBackupP
 func (b *Backups) Plan(ctx context.Context, scope app.BackupScope, p app.VolumeBackupPlan) (err error) {
 	if p.Cron != "" {
 		p, err = volumes.NewBackupPlan(p, time.Now())
-		if err = cmp.Or(err, b.repos.Ready()); err != nil {
+		if err = cmp.Or(err, b.refuseInFork(scope.Project, nil), b.repos.Ready()); err != nil {
 			return err
 		}
 	}

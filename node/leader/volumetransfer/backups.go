@@ -165,7 +165,7 @@ type run struct {
 // even if others fail.
 func (b *Backups) BackUp(ctx context.Context, req api.BackupRequest, progress func(app.VolumeProgress)) error {
 	sources := b.sources(req)
-	if err := b.repos.Ready(); err != nil {
+	if err := cmp.Or(b.refuseInFork(req.Project, req.Apps, req.Volumes...), b.repos.Ready()); err != nil {
 		return err
 	}
 
@@ -211,7 +211,7 @@ func (b *Backups) sources(req api.BackupRequest) (all []*source) {
 	covers := func(name string) bool { return req.Cluster || req.Project == app.ProjectOf(name) }
 	for _, v := range b.vc.volumes.List() {
 		exists := v.State != app.VolumeRemoving && v.State != app.VolumeSpare
-		inScope := covers(v.Owner()) && v.Provisioned && !v.IsSetAside()
+		inScope := covers(v.Owner()) && v.Provisioned && !v.IsSetAside() && b.vc.sched.Project(app.ProjectOf(v.Owner())).Fork == nil
 		if exists && (slices.Contains(req.Volumes, v.ID) || inScope) {
 			s := &source{volumeID: v.ID, apps: v.Apps}
 			s.Volume = v.VolumeKey

@@ -21,7 +21,9 @@ import (
 func (b *Backups) Restore(
 	ctx context.Context, backups []app.VolumeBackup, req api.VolumeRestoreRequest, progress func(app.VolumeProgress),
 ) (app.VolumeProgress, error) {
-	return b.restore(ctx, backups, req, func(backup app.VolumeBackup, v app.StoredVolume) error { return b.receive(ctx, backup, v, progress) })
+	return b.restore(ctx, backups, req, func(backup app.VolumeBackup, v app.StoredVolume) error {
+		return b.receive(ctx, backup, v, nil, progress)
+	})
 }
 
 // restore is Restore with the function that makes each volume on its cell.
@@ -32,7 +34,7 @@ func (b *Backups) restore(
 	var replaced []string
 	for _, backup := range backups {
 		v, err := b.planRestore(backup, req)
-		if err != nil {
+		if err := cmp.Or(err, b.vc.snapshots.CheckEntry(ctx, v.VolumeKey)); err != nil {
 			return result, err
 		}
 		if slices.ContainsFunc(all, func(o volumes.Restored) bool { return o.VolumeKey == v.VolumeKey }) {
@@ -71,6 +73,12 @@ func (b *Backups) restore(
 
 	for _, backup := range backups { // that has taken a while
 		if v, err := b.planRestore(backup, req); err != nil && slices.Contains(replaced, v.Replaces) {
+			return result, err
+		}
+	}
+
+	for _, v := range all {
+		if err := b.vc.snapshots.CheckEntry(ctx, v.VolumeKey); err != nil {
 			return result, err
 		}
 	}
@@ -227,8 +235,10 @@ func (b *Backups) planRestore(backup app.VolumeBackup, req api.VolumeRestoreRequ
 	return v, b.vc.checkCell(v.Cell)
 }
 
-// receive makes a volume on its cell.
-func (b *Backups) receive(ctx context.Context, backup app.VolumeBackup, v app.StoredVolume, progress func(app.VolumeProgress)) error {
+// receive makes a volume on its cell. forFork is as in sessions.BackupOrder.
+func (b *Backups) receive(
+	ctx context.Context, backup app.VolumeBackup, v app.StoredVolume, forFork *sessions.BackupSource, progress func(app.VolumeProgress),
+) error {
 	if backup.Snapshot == "" {
 		_, archive, err := b.repos.OpenArchive(ctx, backup.Name)
 		if err != nil {
@@ -248,6 +258,7 @@ func (b *Backups) receive(ctx context.Context, backup app.VolumeBackup, v app.St
 		Kind: sessions.KindRestore, Volume: &app.VolumeTransfer{ID: v.ID, Key: v.VolumeKey, Bytes: backup.Bytes},
 		Backup: &sessions.BackupOrder{
 			Project: backup.Project, Password: access.Password, Snapshot: backup.Snapshot, AsImage: b.vc.volumes.RestoresAsImage(v),
+			ForFork: forFork,
 		},
 	})
 	if err != nil {

@@ -25,6 +25,9 @@ func (b *Backups) UndoRestore(ctx context.Context, ids []string) (app.VolumeProg
 
 	var both []string
 	for _, swap := range swaps {
+		if err := b.vc.snapshots.CheckEntry(ctx, swap.Kept.VolumeKey); err != nil {
+			return app.VolumeProgress{}, err
+		}
 		both = append(both, swap.Kept.ID)
 		if swap.Current.ID != "" {
 			both = append(both, swap.Current.ID)

@@ -1,0 +1,185 @@
+package volumetransfer
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"lattice/app"
+	"lattice/app/fork"
+	"lattice/scheduler/volumes"
+)
+
+// A forkPart is a volume that a fork gets. Without a snapshot or a backup, it comes from the current data.
+type forkPart struct {
+	*volumes.ForkItem
+	snapshot string
+	backup   app.VolumeBackup
+	made     app.StoredVolume // the new volume, on the cell that has it so far
+}
+
+// planFork decides where each volume of a fork comes from, and where it goes. Volumes that start empty get no part.
+func (b *Backups) planFork(ctx context.Context, p app.Project) (*forkJob, error) {
+	j := &forkJob{Backups: b, project: p, items: b.vc.volumes.ForkItems(p)}
+	source := p.Fork.Source
+	backups, err := j.listBackups(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	var current []string
+	for _, item := range j.items {
+		part := &forkPart{ForkItem: item}
+		switch {
+		case source.Backup != "":
+			err = j.useBackup(ctx, part, backups)
+		case source.Snapshot != "":
+			err = j.useSnapshot(part)
+		case !source.HasData() && item.From.Kind == app.DataVolume && !item.Static:
+			continue
+		}
+
+		switch {
+		case err != nil:
+			return nil, err
+		case part.backup.Name != "" || part.snapshot != "":
+		case item.Err != nil:
+			return nil, item.Err
+		case item.Cell == "":
+			continue
+		default:
+			current = append(current, item.From.String())
+		}
+		j.parts = append(j.parts, part)
+	}
+
+	if name := source.Backup + source.Snapshot; name != "" && j.at.IsZero() {
+		return nil, app.Invalid("none of the data that %s mounts has the snapshot or backup %.200q: fork its current data", p.Fork.Parent, name)
+	} else if name != "" && len(current) > 0 {
+		j.note("the fork has the current content of %s, which the snapshot or backup doesn't include", strings.Join(current, ", "))
+	}
+	return j, j.place()
+}
+
+func (j *forkJob) place() error {
+	var items []*volumes.ForkItem
+	for _, part := range j.parts {
+		items = append(items, part.ForkItem)
+	}
+	return j.vc.volumes.PlaceFork(j.project, items)
+}
+
+// listBackups returns all backups if the fork comes from one. Unlike List, it fails if the parent's repository can't be read.
+func (j *forkJob) listBackups(ctx context.Context) ([]app.VolumeBackup, error) {
+	f := j.project.Fork
+	if f.Source.Backup == "" {
+		return nil, nil
+	}
+
+	all, err := j.List(ctx)
+	for _, r := range j.repos.Repositories() {
+		if r.Project == f.Parent && !r.MissingSince.IsZero() {
+			return nil, app.Conflict("the backups of %s are missing from their location: 'ltc doctor' says what to do", f.Parent)
+		}
+	}
+
+	mayBeItsRepository := func(b app.VolumeBackup) bool { return b.Problem != "" && b.Project == "" }
+	if err == nil && j.repos.HasPassphrase() && slices.ContainsFunc(all, mayBeItsRepository) {
+		var own []app.VolumeBackup
+		own, err = j.repos.ListProject(ctx, f.Parent)
+		all = append(all, own...)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the backups of %s: %w", f.Parent, err)
+	}
+	return all, nil
+}
+
+// useBackup sets part.backup, unless the parent's backups need not have that data.
+func (j *forkJob) useBackup(ctx context.Context, part *forkPart, all []app.VolumeBackup) (err error) {
+	f := j.project.Fork
+	var what string
+	switch from := part.From; {
+	case from.Mount.IsGranted():
+		what = app.DirectoryName(f.Parent, part.Cell, from.Mount.Source)
+	case from.Kind == app.DataVolume && app.ProjectOf(from.Volume.Owner()) == f.Parent:
+		what = from.Volume.String()
+	default:
+		return nil
+	}
+
+	switch part.backup, err = fork.ChooseBackup(f.Parent, what, f.Source.Backup, all); {
+	case err != nil:
+		return err
+	case part.backup.Name == "" && (part.Static || part.Cell == ""):
+		return nil
+	case part.backup.Name == "":
+		return app.Invalid("the backup %.200q doesn't include %s: 'ltc volume backup --project %s' makes one of all its data",
+			f.Source.Backup, part.From, f.Parent)
+	}
+
+	part.Cell = ""
+	part.Copies = nil
+	part.Bytes = part.backup.Bytes
+	j.includeMoment(part.backup.At)
+	return app.Mounts{Project: j.vc.sched.Project(f.Parent)}.CheckBackup(app.PrincipalFromContext(ctx), part.backup)
+}
+
+// useSnapshot sets part.snapshot, unless that data can do without.
+func (j *forkJob) useSnapshot(part *forkPart) error {
+	f := j.project.Fork
+	found := j.vc.volumes.ReportedSnapshot(part.Original.ID, f.Source.Snapshot)
+	switch {
+	case len(found) > 0:
+	case part.Static || part.Cell == "" || part.Err != nil:
+		return nil
+	case part.IsImage:
+		return app.Invalid("%s has no snapshot %.80q: choose one that all volumes have in 'ltc volume snapshots --project %s'",
+			part.From, f.Source.Snapshot, f.Parent)
+	default:
+		return app.Invalid("%s has no snapshots, so its data would be from another moment: fork the current data or a backup, "+
+			"or leave it out with 'ltc fork settings %s --skip NAME'", part.From, f.Parent)
+	}
+
+	part.snapshot = f.Source.Snapshot
+	part.Copies = nil
+	for cell, s := range found {
+		j.includeMoment(s.At)
+		if cell != part.Cell {
+			part.Copies = append(part.Copies, cell)
+		}
+	}
+	if _, ok := found[part.Cell]; !ok {
+		part.Cell = slices.Min(part.Copies)
+	}
+	return nil
+}
+
+// includeMoment makes j.at the moment of the oldest data.
+func (j *forkJob) includeMoment(at time.Time) {
+	if j.at.IsZero() || at.Before(j.at) {
+		j.at = at
+	}
+}
+
+// refuseInFork returns an app.ErrForbidden if a request for backups names a fork, or anything in one.
+func (b *Backups) refuseInFork(project string, apps []string, volumeIDs ...string) error {
+	projects := []string{project}
+	for _, name := range apps {
+		projects = append(projects, app.ProjectOf(name))
+	}
+	for _, id := range volumeIDs {
+		if v, err := b.vc.volumes.Find(id, app.VolumeKey{}); err == nil {
+			projects = append(projects, app.ProjectOf(v.Owner()))
+		}
+	}
+
+	for _, name := range projects {
+		if p := b.vc.sched.Project(name); p.Fork != nil {
+			return fork.Refusal(p, "backups")
+		}
+	}
+	return nil
+}
