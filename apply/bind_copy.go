@@ -142,6 +142,9 @@ func (b *binder) packVolume(holder *directory) (string, error) {
 	if digest, packed := b.digests[holder]; packed {
 		return digest, nil
 	}
+	if holder.forked || holder.withheld {
+		return b.packForFork(holder)
+	}
 
 	var files archive.Files
 	var err error

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"lattice/app"
+	"lattice/app/fork"
 	"lattice/apply/compose"
 	"lattice/apply/manifest"
 )
@@ -25,6 +26,9 @@ type directory struct {
 
 	checkout string // the project's directory that it is mounted or copied from, without links
 	hasData  bool   // see holdsData
+
+	forked   bool // its volume is a fork's copy of what the parent mounts
+	withheld bool // the fork gets none of the local files
 
 	stored   app.VolumeStatus // the directory's own existing volume, if any
 	volume   string           // the Source of the directory's own volume, existing or planned; empty if there is no such volume
@@ -183,7 +187,7 @@ func (b *binder) isDeclared(key app.VolumeKey) bool {
 	return slices.ContainsFunc(b.specs, func(s manifest.Spec) bool {
 		return slices.ContainsFunc(s.App.Volumes, func(v app.Volume) bool {
 			v.Shared = true // the brain shares an app's own volume once the app mounts a shared volume of that name
-			return v.IsNamed() && v.Files == "" && v.Key(s.App.Name, 0) == key
+			return v.IsNamed() && v.Files == "" && !fork.IsCopyOfMount(v) && v.Key(s.App.Name, 0) == key
 		})
 	})
 }
@@ -212,6 +216,8 @@ func (b *binder) needsVolume(d *directory, u bindUse) bool {
 	live := b.live[u.app.Name]
 	i := configFileAt(live, u.Path)
 	switch {
+	case b.isWithheld(d) && !(d.file && u.ReadOnly && volumeAt(live, u.Path) < 0): // a new config file isn't in the fork's copy
+		return true
 	case u.app.Global: // each machine has its own
 		return false
 	case volumeAt(*u.app, u.Path) >= 0:
@@ -247,6 +253,7 @@ func (b *binder) mountsFor(d *directory, u bindUse) (mounts []app.Volume, holder
 		if !b.hasDiverged(holder) {
 			v.CopyOf = holder.name
 		}
+		v.NoCopy = holder.forked // see fork.IsCopyOfMount
 		if holder.turned {
 			v.ComposeName = holder.turnedName()
 		}
@@ -255,7 +262,7 @@ func (b *binder) mountsFor(d *directory, u bindUse) (mounts []app.Volume, holder
 	}
 
 	add(d, u.Path)
-	if b.hasDiverged(b.holder(d)) {
+	if b.hasDiverged(b.holder(d)) || b.holder(d).forked {
 		return mounts, holders
 	}
 	for _, inner := range b.separateCopies(d) {

@@ -82,9 +82,13 @@ type mounting struct {
 	turned  bool                // the directory has been turned into a volume, and is neither mounted nor copied
 }
 
-// placeBinds confines the files of f, and completes the apps that have binds. Nothing outside f is changed.
+// placeBinds confines the files of f, adapts them to forks, and completes the apps that have binds. Nothing outside f is changed.
 func (e *Engine) placeBinds(ctx context.Context, f *Files, state State, preview bool) (err error) {
 	if err := confine(f.source.reader, writtenDirectories(state)); err != nil {
+		return err
+	}
+
+	if err := f.enterForks(ctx, state); err != nil {
 		return err
 	}
 
@@ -114,6 +118,7 @@ func (b *binder) place() (err error) {
 	b.recallConversions()
 	b.findCopies()
 	b.inspect()
+	b.inspectForks()
 	if err := b.checkKeepMounted(); err != nil {
 		return err
 	}
@@ -164,6 +169,7 @@ func (b *binder) place() (err error) {
 	}
 
 	b.deferred = nil
+	b.finishForks()
 	b.pin()
 	b.remindOfGuests()
 	return b.validate()

@@ -112,7 +112,7 @@ func (src *Source) openFiles(ctx context.Context) (ComposeProject, error) {
 	if err != nil || len(p.Variables.Unknown) > 0 || hasBuilds {
 		o.Stored = src.storedFor(ctx, dir, files).stored // if the cluster can't be asked, the command says so
 	}
-	if len(o.Stored.Own)+len(o.Stored.Remembered) > 0 {
+	if len(o.Stored.Own)+len(o.Stored.Remembered)+len(o.Stored.Provided) > 0 {
 		p, err = compose.LoadWith(ctx, src.reader, dir, files, src.composeEnv(), o)
 	}
 	if err != nil {

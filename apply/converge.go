@@ -190,7 +190,8 @@ func (c *convergence) results() (begun []*Step, failed []error) {
 func (c *convergence) converge(ctx, patient context.Context, s *service) {
 	defer close(s.done)
 	err := c.prepare(ctx, s)
-	if err == nil && !c.NoStart && (!c.applying || s.start || s.changes()) {
+	getsNewProcesses := s.start || (s.changes() && !s.have.App.Stopped)
+	if err == nil && !c.NoStart && (!c.applying || getsNewProcesses) {
 		err = c.awaitDependencies(patient, s)
 	}
 	if errors.Is(err, errSkipped) && ctx.Err() == nil && (s.changes() || !s.isRunning()) {

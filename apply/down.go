@@ -156,11 +156,13 @@ func (e *Engine) removeWithDrains(ctx context.Context, services []app.Status, ti
 // removeVolumes deletes the named volumes that 'down --volumes' asks for, and says which it keeps. The apps in gone don't count
 // as their users.
 func (e *Engine) removeVolumes(ctx context.Context, p ComposeProject, o DownOptions, gone []string) error {
-	all, err := e.Brain.Volumes(ctx)
+	state, err := e.readState(ctx, &Files{})
 	if err != nil {
-		return fmt.Errorf("list the volumes: %w", err)
+		return err
 	}
 
+	p = p.withVolumesOf(state.project(p.Name))
+	all := state.volumesFor(p.Name)
 	var errs []error
 	for _, v := range all {
 		v.Apps = slices.DeleteFunc(v.Apps, func(name string) bool { return slices.Contains(gone, name) })

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"lattice/app"
+	"lattice/app/fork"
 	"lattice/apply/compose"
 )
 
@@ -28,8 +29,8 @@ func externalMounts(p compose.Project) (all []externalMount) {
 }
 
 // useExternalVolumes resolves the external volumes that a mounts. Volumes that belong to no Compose project are in the
-// default project, and are visible to all projects.
-func useExternalVolumes(a *app.App, mounts []externalMount, state State) (notes []string) {
+// default project, and are visible to all projects but forks. have is the app so far.
+func useExternalVolumes(a *app.App, have app.App, mounts []externalMount, state State) (notes []string) {
 	project := app.ProjectOf(a.Name)
 	for _, m := range mounts {
 		i := slices.IndexFunc(a.Volumes, func(v app.Volume) bool { return v.Path == path.Clean(m.path) })
@@ -37,7 +38,12 @@ func useExternalVolumes(a *app.App, mounts []externalMount, state State) (notes 
 			continue
 		}
 
-		source, exists := externalVolume(state.Volumes, m.source, m.name, project)
+		if p := state.project(project); p.Fork != nil {
+			a.Volumes[i] = fork.ExternalVolume(p, a.Volumes[i], m.name, have.Volumes)
+			continue
+		}
+
+		source, exists := externalVolume(state.volumesFor(project), m.source, m.name, project)
 		if !exists && a.Volumes[i].ComposeName != "" {
 			continue // the project creates it
 		}

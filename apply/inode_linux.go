@@ -1,7 +1,9 @@
 package apply
 
 import (
+	"io/fs"
 	"syscall"
+	"time"
 
 	"lattice/internal/safefs"
 )
@@ -13,4 +15,9 @@ func inodeOf(name string) (uint64, error) {
 		return 0, err
 	}
 	return info.Sys().(*syscall.Stat_t).Ino, nil
+}
+
+// changeTime returns when a file was last changed. Unlike the time of modification, no copy preserves it.
+func changeTime(info fs.FileInfo) time.Time {
+	return time.Unix(info.Sys().(*syscall.Stat_t).Ctim.Unix())
 }

@@ -103,6 +103,7 @@ type Files struct {
 	paths       []string     // the absolute paths of the app files and Compose files, in order
 	bindNotes   []string     // from placeBinds
 	reminders   []string     // notes from placeBinds that say why edits here have no effect, so they are always reported
+	leftOut     []string     // what a fork doesn't get, besides the settings of its apps
 
 	stored       app.ReleaseSource // see Deployment.Source
 	edition      string            // the app.Declared.Edition of the apps that these files change
@@ -297,9 +298,10 @@ func (d *Files) parse(ctx context.Context, dir string, file compose.File) error 
 
 	d.paths = append(d.paths, fileNames([]compose.File{file})...)
 	renameApps(specs, inProject)
+	renameLogDrains(drains, inProject)
+	d.renameForFork(ctx, specs, drains)
 	d.fillUnset(ctx, specs)
 	d.keepPart(dir, []compose.File{file}, nil)
-	renameLogDrains(drains, inProject)
 	d.logDrains = append(d.logDrains, drains...)
 	return d.addSpecs(specs, dir, sourceFiles(file))
 }

@@ -117,6 +117,7 @@ type Deployment struct {
 	secrets []secretContent // that have changed
 
 	handovers []handover
+	leftOut   []string          // the settings that a fork doesn't get
 	skipped   []string          // see app.AppInputs.Skipped
 	editions  map[string]string // by app, including skipped apps; see app.Declared.Edition
 
@@ -278,14 +279,14 @@ func planApp(spec manifest.Spec, live map[string]app.App, set string) (Step, err
 // resolve returns the app of spec, completed with the values that depend on the cluster and with the settings made by
 // hand. have is the current app, or zero.
 func (d *Deployment) resolve(spec manifest.Spec, have app.App, state State) (app.App, error) {
+	project := state.project(app.ProjectOf(spec.App.Name))
 	if spec.ImageOnly {
 		if have.Name == "" {
 			have = spec.App.Blank()
 		}
-		return merge.DeployImage(spec.App.Image, spec.App.Env, have), nil
+		return merge.DeployImage(spec.App.Image, d.adapt(project, spec.App).Env, have), nil
 	}
 
-	project := state.project(app.ProjectOf(spec.App.Name))
 	spec.App = withRouteOptions(d.fitToCluster(spec.App, have, state), have, spec.RouteOptions)
 	if err := resolveUnset(&spec.App, spec.UnsetEnv, have, d.files.source.Env); err != nil {
 		return app.App{}, err
@@ -295,7 +296,8 @@ func (d *Deployment) resolve(spec manifest.Spec, have app.App, state State) (app
 		have.Declared = merge.RefineEstimate(have, known)
 	}
 
-	a := d.mergeSettings(spec, have, project)
+	spec.App = d.adapt(project, spec.App)
+	a := d.mergeSettings(spec, have, state.project(project.QuotaOwner()))
 	a.Volumes = d.files.hostConversions(&a, state).Apply(project.Name, a.Volumes) // for mounts that were added by hand
 	if note := keepFollowed(&a, have, project, state.Images[api.TagName{Project: project.Name, Name: a.Image}]); note != "" {
 		d.Notes = append(d.Notes, note)
@@ -306,7 +308,7 @@ func (d *Deployment) resolve(spec manifest.Spec, have app.App, state State) (app
 // fitToCluster returns a copy of an app from the files with the image, volumes and ports that it gets in this cluster.
 func (d *Deployment) fitToCluster(a, have app.App, state State) app.App {
 	a = withImage(a.WithDefaults(), have, d.files.imageTags(a, have, state))
-	for _, note := range useExternalVolumes(&a, d.files.external, state) {
+	for _, note := range useExternalVolumes(&a, have, d.files.external, state) {
 		if !slices.Contains(d.Notes, note) {
 			d.Notes = append(d.Notes, note)
 		}

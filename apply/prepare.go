@@ -167,6 +167,7 @@ func (e *Engine) plan(ctx context.Context, f *Files, state State, o Options, sec
 	if f.source.AsCompose && d.hasNews() {
 		e.reportFiles(f)
 	}
+	e.reportForks(d, state)
 	for _, note := range d.notes() {
 		e.Progress.Info("note: %s", note)
 	}

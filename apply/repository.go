@@ -179,14 +179,20 @@ func (e *Engine) planImage(
 	}
 
 	if a.Compose { // starting the containers relies on information from Plan
-		if state, err = e.readState(ctx, &Files{}); err != nil {
-			return nil, err
-		}
+		state, err = e.readState(ctx, &Files{})
+	} else {
+		state.Projects, err = e.Brain.Projects(ctx)
+	}
+	if err != nil {
+		return nil, err
 	}
 
 	spec := manifest.Spec{App: app.App{Name: a.Name, Spec: want}, ImageOnly: true}
 	short, _ := app.SplitName(a.Name)
 	files := &Files{set: cmp.Or(a.ApplySet, short), specs: []manifest.Spec{spec}, stored: source}
+	if err := files.enterForks(ctx, state); err != nil {
+		return nil, err
+	}
 	return e.plan(ctx, files, state, Options{Preview: preview}, nil)
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"lattice/app"
+	"lattice/app/fork"
 	"lattice/apply/compose"
 )
 
@@ -28,6 +29,10 @@ func (e *Engine) compareSecrets(ctx context.Context, f *Files, steps []Step, sta
 		content, err := readSecretOf(s)
 		if err != nil {
 			return nil, err
+		}
+
+		if p := state.project(app.ProjectOf(s.Name)); p.Fork != nil {
+			content = []byte(fork.OwnHosts(p, string(content)))
 		}
 
 		change, err := e.Brain.SetSecret(ctx, s.Name, content, true)

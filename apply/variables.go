@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/fork"
 	"lattice/apply/compose"
 	"lattice/apply/manifest"
 )
@@ -53,8 +54,14 @@ func (src *Source) storedFor(ctx context.Context, dir string, files []compose.Fi
 
 	var all app.ProjectVariables
 	all, v.err = src.variablesOf(ctx, v.project)
-	v.before, v.released = all.Remembered[cmp.Or(src.Set, name)]
+	set := cmp.Or(src.Set, name)
+	if p := projectWith(v.project, all); p.Fork != nil {
+		set = fork.SetName(p, set)
+	}
+
+	v.before, v.released = all.Remembered[set]
 	v.stored = compose.Stored{Own: all.Values, Removed: all.Removed, OnBrain: src.isOnBrain(), Again: src.again != nil}
+	v.stored.Provided = all.Provided
 	for _, value := range v.before.Values {
 		if value.Name == "PWD" && value.File == "" && src.Repository != "" {
 			value.Value = dir
@@ -80,7 +87,7 @@ func (d *Files) loadProject(ctx context.Context, dir string, files []compose.Fil
 		return compose.LoadWith(ctx, src.reader, dir, files, env, o)
 	}
 
-	p, err := v.load(nil)
+	p, err := v.loadWithURLs(files)
 	if err != nil {
 		return p, err
 	}

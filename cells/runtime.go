@@ -173,6 +173,7 @@ type Mount struct {
 	Btrfs    bool   // Dir is in the image of a volume with snapshots
 
 	FilesOrigin app.FilesOrigin
+	Forked      bool // Dir is a fork's copy of a mounted directory, whose code Files replace
 }
 
 // A SecretFile is a file that must not be written to a disk.

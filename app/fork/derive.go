@@ -36,22 +36,32 @@ func SetName(p app.Project, set string) string {
 
 // Derive returns the fork's version of an app of its parent, and what that lacks. Settings that were made by hand still count as such.
 func Derive(p app.Project, parent app.App) (_ app.App, leftOut []string) {
-	a, leftOut := Confine(p, renamed(p, parent))
+	a, leftOut := Adapt(p, parent)
 	a.AppStatus = app.AppStatus{Stopped: parent.Stopped, ServiceTemplate: parent.ServiceTemplate}
-	a.PlacementRules.Cell = "" // its data decides
-	if a.Global {
-		a.Global = false
-		a.Instances = 1
-	}
 
 	d := parent.LastDeclared()
-	declared, _ := Confine(p, renamed(p, app.App{Name: parent.Name, Spec: d.Spec, Scale: d.Scale, Routing: d.Routing}))
+	declared, _ := Adapt(p, app.App{Name: parent.Name, Spec: d.Spec, Scale: d.Scale, Routing: d.Routing})
 	d.Spec = declared.Spec
 	d.Scale = declared.Scale
 	d.Routing = declared.Routing
 	d.Follow = app.Follow{}
 	a.Declared = &d
 	return a, leftOut
+}
+
+// Adapt is Confine for an app that was described for the parent of the fork p.
+func Adapt(p app.Project, a app.App) (_ app.App, leftOut []string) {
+	return Confine(p, OnOneCell(renamed(p, a)))
+}
+
+// OnOneCell returns a without the rules that name its cells. In a fork, the data decides.
+func OnOneCell(a app.App) app.App {
+	a.PlacementRules.Cell = ""
+	if a.Global {
+		a.Global = false
+		a.Instances = 1
+	}
+	return a
 }
 
 // renamed returns a with the fork's names in place of those that contain the parent's name.
@@ -90,9 +100,13 @@ func renamed(p app.Project, a app.App) app.App {
 	return a
 }
 
-// WithVariables returns a with other values for those of the variables that it has. Like any setting that was made by hand, they
-// outlast deploys of files that have the parent's values.
+// WithVariables returns a with other values for those of the variables that it has.
 func WithVariables(a app.App, values map[string]string) app.App {
+	if a.Declared != nil { // deploys do the same, so it's no change by hand
+		a.Declared = new(*a.Declared)
+		a.Declared.Spec = WithVariables(app.App{Spec: a.Declared.Spec}, values).Spec
+	}
+
 	a.Env = maps.Clone(a.Env)
 	for name := range a.Env {
 		if value, differs := values[name]; differs {

@@ -48,14 +48,57 @@ func belongsToMachine(d app.Data) bool {
 }
 
 func isSkipped(d app.Data, skip []string) bool {
-	names := []string{d.Mount.Source, d.Mount.ComposeName, d.Mount.CopyOf}
+	names := []string{d.Mount.Source, d.Mount.ComposeName, d.Mount.CopyOf, nameInProject(d)}
 	if d.Kind == app.DataVolume {
 		names = append(names, d.Volume.Name, d.Volume.String())
 	}
-	if d.Mount.IsGranted() {
-		names = append(names, "."+strings.TrimPrefix(d.Path, d.Mount.Grant.Dir))
-	}
 	return slices.ContainsFunc(skip, func(name string) bool { return slices.Contains(names, name) })
+}
+
+// nameInProject returns a name such as ./data if d is in the directory of a Compose project, and otherwise "".
+func nameInProject(d app.Data) string {
+	if !d.Mount.IsGranted() {
+		return ""
+	}
+	return "." + strings.TrimPrefix(d.Path, strings.TrimSuffix(d.Mount.Grant.Dir, "/"))
+}
+
+// IsCopyOfMount reports whether v is a fork's copy of a Compose project's directory that its parent mounts.
+func IsCopyOfMount(v app.Volume) bool { return v.NoCopy && v.CopyOf != "" && v.ComposeName == "" }
+
+// VolumeOfPath returns the volume that the fork p has if its parent mounts a host path, and no directory around it.
+func VolumeOfPath(p app.Project, name string) app.VolumeKey {
+	return volumeFor(p, app.Data{Kind: app.DataHostPath, Path: name})
+}
+
+// ExternalVolume returns the mount that the fork p has in place of v, which a Compose file declares as external, or gives a name.
+// The result depends on no other project. current are the app's mounts so far.
+func ExternalVolume(p app.Project, v app.Volume, name string, current []app.Volume) app.Volume {
+	names := []string{v.Source, name, strings.Replace(v.Source, p.Name, p.Fork.Parent, 1)} // it may have ${COMPOSE_PROJECT_NAME}
+	var sources []string
+	for _, name := range names {
+		sources = append(sources, name, strings.TrimPrefix(name, p.Fork.Parent+"_"))
+		sources = append(sources, volumeFor(p, app.Volume{Source: name, Shared: true}.Data("", 0)).Name) // of the default project
+	}
+
+	known := slices.DeleteFunc(slices.Clone(current), func(o app.Volume) bool { return o.Path != v.Path || !o.Shared })
+	for _, d := range p.Fork.Data {
+		if key := d.From.Volume; key.IsShared() {
+			known = append(known, app.Volume{Source: d.To.Name, ComposeName: d.From.Mount.ComposeName})
+			if key.Name == v.Source || key.Project+"_"+key.Name == name {
+				sources = append(sources, d.To.Name)
+			}
+		}
+	}
+
+	for _, source := range sources {
+		if i := slices.IndexFunc(known, func(o app.Volume) bool { return o.Source == source }); i >= 0 {
+			v.Source = source
+			v.ComposeName = known[i].ComposeName
+			break
+		}
+	}
+	return v
 }
 
 // volumeFor returns the volume that the fork p has in place of d.
@@ -95,7 +138,7 @@ func (c *confinement) mounts() {
 			v.Source = volumeFor(c.project, d).Name
 		}
 
-		if v.ComposeName != "" { // other projects find volumes by this name
+		if v.ComposeName != "" && !app.IsConversionName(v.ComposeName) { // other projects find volumes by this name
 			v.ComposeName = ownName(c.project, v.ComposeName)
 		}
 		volumes = append(volumes, v)
@@ -111,12 +154,14 @@ func (c *confinement) mounts() {
 // copyOf returns the mount of the fork's copy of a directory or file. Without a copy, the volume starts empty.
 func (c *confinement) copyOf(d app.Data) app.Volume {
 	v := app.Volume{Source: volumeFor(c.project, d).Name, Path: d.Mount.Path, ReadOnly: d.Mount.ReadOnly, Shared: true, NoCopy: true}
+	v.CopyOf = nameInProject(d)
 	for _, outer := range c.project.Fork.Data {
 		if !outer.From.Overlaps(d) || !app.IsWithin(d.Path, outer.From.Path) {
 			continue
 		}
 
 		v.Source = outer.To.Name
+		v.CopyOf = nameInProject(outer.From)
 		v.Subpath = strings.TrimPrefix(strings.TrimPrefix(d.Path, outer.From.Path), "/")
 		if outer.File {
 			v.Subpath = path.Join(app.SingleFileDir, path.Base(d.Path))

@@ -14,6 +14,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"lattice/app"
+	"lattice/app/provided"
 	"lattice/internal/safefs"
 )
 
@@ -22,6 +23,7 @@ type Stored struct {
 	Own        map[string]app.Variable // the project's variables, by name
 	Removed    map[string]app.Variable // see app.ProjectVariables
 	Remembered []app.Variable          // of local deploys whose shell and files this load can't see
+	Provided   map[string]string       // see app.ProjectVariables
 
 	// OnBrain lets stored values win over the files. Otherwise they are only used where Docker would have no value.
 	OnBrain bool
@@ -58,6 +60,7 @@ type resolver struct {
 	reader *safefs.Reader
 	dir    string
 	shell  types.Mapping
+	forced types.Mapping // see Stored.ForkValues
 
 	found   map[string]bool // by the names that were looked up: whether there was a value
 	asked   map[string]bool // the names in found that the files mention; stored values must not choose what is taken from the shell
@@ -69,9 +72,29 @@ type resolver struct {
 
 const dotEnv = ".env"
 
+// ForkValues returns the values that win over all others, because the shell and the files may have those of a fork's parent.
+func (s Stored) ForkValues() map[string]string {
+	values := map[string]string{}
+	if s.Provided[provided.ForkOf] != "" {
+		maps.Copy(values, s.Provided)
+	}
+	for name, v := range s.Own {
+		if v.OfFork && !IsOption(name) {
+			values[name] = v.Value
+		}
+	}
+	return values
+}
+
 func newResolver(reader *safefs.Reader, dir string, shell map[string]string, stored Stored) *resolver {
+	forced := stored.ForkValues()
+	shell = maps.Clone(shell)
+	for name := range forced {
+		delete(shell, name)
+	}
+
 	return &resolver{
-		Stored: stored, reader: reader, dir: dir, shell: shell, asked: map[string]bool{},
+		Stored: stored, reader: reader, dir: dir, shell: shell, forced: forced, asked: map[string]bool{},
 		found: map[string]bool{}, foreign: map[string]bool{}, whole: map[string]bool{}, use: VariableUse{EnvFiles: map[string][]byte{}},
 	}
 }
@@ -107,6 +130,8 @@ func (r *resolver) environment() (types.Mapping, error) {
 		maps.Copy(first, all)
 	}
 	maps.Copy(first, r.shell)
+	maps.Copy(first, r.forced)
+	all = all.Merge(r.Provided)
 
 	file, err := r.readDotEnv(first, all.Resolve)
 	if err != nil {
@@ -118,7 +143,7 @@ func (r *resolver) environment() (types.Mapping, error) {
 	for name, v := range stored {
 		_, inShell := r.shell[name]
 		_, inFile := file.values[name]
-		isUsed := !inShell && (r.OnBrain || !inFile)
+		isUsed := !inShell && (r.OnBrain || v.OfFork || !inFile)
 		r.foreign[name] = r.foreign[name] || (isUsed && v.Foreign)
 		switch {
 		case v.From == "" && all[name] != v.Value:
@@ -171,11 +196,11 @@ func (r *resolver) readDotEnv(first types.Mapping, lookup lookupFunc) (envFile, 
 
 // readServiceFile returns the variables of an entry in a service's env_file.
 func (r *resolver) readServiceFile(entry types.EnvFile, lookup lookupFunc) (map[string]string, error) {
-	f := envFile{path: entry.Path, format: entry.Format, lookup: lookup}
+	f := envFile{path: entry.Path, format: entry.Format, first: r.forced, lookup: lookup}
 	name := r.nameOf(f.path)
 	r.whole[name] = true
 	if name == dotEnv && r.OnBrain {
-		f.first = valuesOf(r.Own)
+		f.first = r.forced.Clone().Merge(valuesOf(r.Own))
 	}
 
 	err := r.read(&f)
@@ -264,6 +289,9 @@ func (r *resolver) read(f *envFile) (err error) {
 
 // remember adds v to the values that later deploys can recall.
 func (r *resolver) remember(v app.Variable) {
+	if _, isForced := r.forced[v.Name]; isForced { // a fork doesn't keep its parent's value
+		return
+	}
 	r.use.Taken = append(slices.DeleteFunc(r.use.Taken, v.IsLike), v)
 }
 

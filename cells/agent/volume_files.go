@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"lattice/app"
+	"lattice/app/fork"
 	"lattice/cells"
 	"lattice/cells/agent/lifecycle"
 	"lattice/internal/backoff"
@@ -24,6 +25,7 @@ func (in *instance) openWithFiles(ctx context.Context, v app.Volume, m *cells.Mo
 	}
 	m.Files = assigned.Files
 	m.FilesOrigin = assigned.FilesOrigin
+	m.Forked = fork.IsCopyOfMount(v)
 
 	have, err := cells.ReadVolumeFiles(m.Dir)
 	if err != nil || have.Digest == m.Files {

@@ -78,6 +78,13 @@ func (r *Runtime) updateFiles(ctx context.Context, root *safefs.Dir, m cells.Mou
 	}
 
 	open := func() (io.ReadCloser, error) { return r.openFiles(ctx, app.QualifiedImage(app.FilesImage(m.Files))) }
+	if m.Forked {
+		var err error
+		if before, err = adoptText(ctx, open, root, before); err != nil {
+			return fmt.Errorf("compare the files in it: %w", err)
+		}
+	}
+
 	after, err := followSource(ctx, open, root, before, m.FilesOrigin)
 	if err != nil {
 		return fmt.Errorf("copy files to it: %w", err)

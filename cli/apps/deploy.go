@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -85,7 +86,7 @@ func (d *deployCmd) run(ctx context.Context, dir string) error {
 		return err
 	}
 	d.st.Info("Deploying %s to the project %s, as release %d.", release.Name, release.Project, release.Number)
-	d.remember(tree.Dir, release)
+	d.remember(tree.Dir, path.Base(upload.Name), release.Project) // in a fork, the release may have another name
 	if _, err := os.Stat(filepath.Join(tree.Dir, ".env")); err == nil && tree.Ignores(".env") {
 		d.st.Info("note: .gitignore keeps .env out of the upload; '%s env import --project %s .env' stores its variables",
 			d.st.Program, release.Project)
@@ -250,12 +251,12 @@ func (d *deployCmd) upload(ctx context.Context, tree *apply.WorkTree, r api.Depl
 }
 
 // remember saves a directory's name and project for the next deploy.
-func (d *deployCmd) remember(dir string, release app.Deploy) {
+func (d *deployCmd) remember(dir, name, project string) {
 	err := cmdutil.ChangeSavedTarget(func(t *cmdutil.Target) {
 		if t.Deployed == nil {
 			t.Deployed = map[string]string{}
 		}
-		t.Deployed[dir] = release.Name + "." + release.Project
+		t.Deployed[dir] = name + "." + project
 	})
 	if err != nil {
 		d.st.Warn("can't remember the name for the next deploy: %v", err)

@@ -20,12 +20,23 @@ func (l *leader) openDeploys() (err error) {
 		Dir: filepath.Join(l.cfg.DataDir, "deploys"), Disk: l.disk, Store: l.store, Apps: appsAPI{l.sched, l}, Snapshots: l.snapshots,
 		Term: l.store.Term(), Scheduler: l.sched, Registry: l.images.Registry, CheckApp: l.checkRestore, CheckSecret: l.checkSecretUsers,
 		Caller: l.directory.Caller, Users: l.directory.Users, Emit: l.journal.Emit, Log: l.log.With("part", "deploys"),
+		DomainURL: l.domainURL,
 	})
 	if err == nil {
 		l.images.KeepFor(l.deploys)
 		l.snapshots.SetReleases(l.deploys)
 	}
 	return err
+}
+
+// domainURL returns the URL of the routers for browsers. It has HTTPS if their certificates aren't from the cluster's own authority.
+func (l *leader) domainURL() string {
+	router := l.cfg.Router
+	isTrusted := router.ACMEURL != "" || router.CertificateDir != "" || len(router.Certificates) > 0
+	if isTrusted && l.ingress.ServesHTTPS() {
+		return l.ingress.HTTPSURL(l.cfg.Domain)
+	}
+	return l.ingress.HTTPURL(l.cfg.Domain)
 }
 
 // checkRestore returns an error unless the principal of ctx can give an app an earlier state.

@@ -17,6 +17,8 @@ type Part struct {
 	Source  string // if nothing is there, the part is an empty directory
 	Subpath string // with slashes; empty: the directory itself
 	Without string // see PackFiles
+
+	Omit func(name string) bool // reports whether a path below Source is left out; may be nil
 }
 
 // PackParts is like PackFiles for a directory that consists of parts. No file may be in two parts.
@@ -53,6 +55,10 @@ func (p Part) write(tw *tar.Writer, reader *safefs.Reader, skipped func(path, wh
 		}
 		if err != nil {
 			return err
+		}
+
+		if name, isBelow := strings.CutPrefix(path.Clean(h.Name), "content/"); isBelow && p.Omit != nil && p.Omit(name) {
+			continue
 		}
 
 		h.Name = top + strings.TrimPrefix(h.Name, "content")

@@ -141,7 +141,7 @@ func (r *Runner) variablesFor(d app.Deploy, req Request) (app.ProjectVariables, 
 	if user.IsAdmin() { // other deploys have no rights that an editor's value could gain
 		vars = r.markForeign(vars, user)
 	}
-	return vars, cmp.Or(userErr, err, refusal)
+	return r.withProvided(d.Project, vars), cmp.Or(userErr, err, refusal)
 }
 
 // prepareAgain is prepare for a stored source.

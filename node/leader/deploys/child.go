@@ -21,6 +21,7 @@ import (
 	"lattice/api/client"
 	"lattice/api/server"
 	"lattice/app"
+	"lattice/app/provided"
 	"lattice/apply"
 	"lattice/apply/compose"
 	"lattice/internal/tarball"
@@ -88,7 +89,7 @@ func childMain() error {
 	c.http = &http.Client{Transport: transport}
 	c.progress = &progress{out: os.Stdout, brain: brain}
 	c.Engine = apply.Engine{Brain: brain, Progress: c.progress, Force: true, BeforePrune: c.commit}
-	c.checkout = filepath.Join(server.CheckoutDir, c.Deploy.Name)
+	c.checkout = filepath.Join(server.CheckoutDir, c.sourceName())
 	if err := c.run(ctx); err != nil && c.final.Load() {
 		c.Progress.Warn("%s", errorText(err, c.checkout))
 	} else if err != nil && !errors.Is(err, errHeld) {
@@ -99,6 +100,15 @@ func childMain() error {
 		c.result.Warnings = c.progress.notes
 	}
 	return c.tell(resultPath, c.result)
+}
+
+// sourceName names the checkout, and the app of a Dockerfile. A set that is named after its project has another name in a fork, but
+// these two don't.
+func (c *child) sourceName() string {
+	if parent := c.Variables.Provided[provided.ForkOf]; parent != "" && c.Deploy.Name == c.Deploy.Project {
+		return parent
+	}
+	return c.Deploy.Name
 }
 
 // commit makes the deploy a success that is never reverted. That must come before apps are removed, because removed
@@ -266,13 +276,13 @@ func (c *child) prepare(ctx context.Context) (*apply.Deployment, error) {
 		}
 		if c.Reset {
 			c.Progress.Warn("nothing is reset, because without a Compose file or an app file that would remove all routes and volumes: "+
-				"undo single settings, which 'ltc status %s' lists", app.JoinName(d.Name, d.Project))
+				"undo single settings, which 'ltc status %s' lists", app.JoinName(c.sourceName(), d.Project))
 		}
 		source := apply.Input{Paths: []string{dir}}
-		if err := c.checkHold(map[string]apply.Input{"": source, app.JoinName(d.Name, d.Project): source}); err != nil {
+		if err := c.checkHold(map[string]apply.Input{"": source, app.JoinName(c.sourceName(), d.Project): source}); err != nil {
 			return nil, err
 		}
-		return c.PrepareSource(ctx, app.JoinName(d.Name, d.Project), dir, c.environment(d.Commit), c.Preview)
+		return c.PrepareSource(ctx, app.JoinName(c.sourceName(), d.Project), dir, c.environment(d.Commit), c.Preview)
 	}
 
 	if err := (compose.Stored{Own: c.Variables.Values, Removed: c.Variables.Removed}).CheckOptions(); err != nil {

@@ -5,10 +5,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"lattice/app"
 	"lattice/app/fork"
+	"lattice/app/provided"
 	"lattice/internal/table"
 )
 
@@ -44,24 +44,51 @@ func (r *Runner) await(ctx context.Context, id string) (app.Deploy, error) {
 	return d, ctx.Err()
 }
 
-// Fork gives the new fork p, whose apps exist, its parent's variables and current releases. If values has variables that differ, it
-// deploys the sources again for the user of ctx, and keeps no release with the parent's values.
-func (r *Runner) Fork(ctx context.Context, p app.Project, values map[string]string) error {
+// project returns the settings of a project.
+func (r *Runner) project(name string) app.Project {
+	if r.cfg.Scheduler == nil { // it only keeps records
+		return app.Project{Name: name}
+	}
+	return r.cfg.Scheduler.Project(name)
+}
+
+// withProvided returns a project's stored variables as deploys get them.
+func (r *Runner) withProvided(project string, vars app.ProjectVariables) app.ProjectVariables {
+	if r.cfg.DomainURL == nil {
+		return vars
+	}
+
+	var apps []app.App
+	statuses, _ := r.cfg.Apps.StatusesOf(r.cfg.Scheduler.AppNames(project))
+	for _, s := range statuses {
+		apps = append(apps, s.App)
+	}
+	return provided.Add(vars, r.project(project), apps, r.cfg.DomainURL())
+}
+
+// Fork gives the new fork p, whose apps exist, its parent's variables and current releases. It deploys the sources that use values or
+// URLs again, for the user of ctx, and keeps no release with the parent's values. changed reports whether any variable differs.
+func (r *Runner) Fork(ctx context.Context, p app.Project, values map[string]string) (changed bool, err error) {
+	var vars app.ProjectVariables
+	var current []Release
+	if !p.Fork.Source.Empty {
+		var damaged error
+		vars, damaged = r.Variables(p.Fork.Parent)
+		current, err = r.Current(p.Fork.Parent)
+		if err := cmp.Or(damaged, err); err != nil {
+			return false, err
+		}
+	}
+
 	who := app.PrincipalFromContext(ctx)
-	change := app.VariablesChange{Set: values}
-	if p.Fork.Source.Empty {
-		return r.StoreVariables(who.Owner(), p.Name, change)
+	vars = forkVariables(p, vars, values)
+	for name, value := range values {
+		vars.Values[name] = app.Variable{Name: name, Value: value, User: who.Name, UserID: who.ID, UpdatedAt: p.Fork.CreatedAt, OfFork: true}
+		delete(vars.Removed, name)
 	}
+	err = r.editVariables(p.Name, "", func(app.ProjectVariables) (app.ProjectVariables, error) { return vars, nil })
 
-	vars, damaged := r.Variables(p.Fork.Parent)
-	current, err := r.Current(p.Fork.Parent)
-	if err := cmp.Or(damaged, err); err != nil {
-		return err
-	}
-	err = r.editVariables(p.Name, "", func(app.ProjectVariables) (app.ProjectVariables, error) {
-		return forkVariables(p, vars, values).With(change, who.Owner(), time.Now().UTC()), nil
-	})
-
+	differs := func(name string) bool { return provided.DiffersInFork(vars, name) }
 	for _, release := range slices.Backward(current) {
 		if err != nil {
 			break
@@ -69,11 +96,12 @@ func (r *Runner) Fork(ctx context.Context, p app.Project, values map[string]stri
 
 		var first record
 		first, err = r.forkRelease(p, who, release)
-		if err == nil && len(values) > 0 && release.uses(change) {
-			err = r.replaceRelease(ctx, first, change)
+		if err == nil && release.Source != nil && slices.ContainsFunc(release.Source.Variables, differs) {
+			changed = true
+			err = r.replaceRelease(ctx, first)
 		}
 	}
-	return err
+	return changed || len(values) > 0, err
 }
 
 // forkVariables returns the parent's variables for the fork p, without the remembered values of those that differ.
@@ -122,8 +150,10 @@ func (r *Runner) forkRelease(p app.Project, who app.Principal, parent Release) (
 }
 
 // replaceRelease deploys the source of a fork's first release with other variables, and deletes that release.
-func (r *Runner) replaceRelease(ctx context.Context, first record, change app.VariablesChange) error {
-	_, err := r.Run(ctx, variablesRequest(app.PrincipalFromContext(ctx), first.Deploy, change), nil)
+func (r *Runner) replaceRelease(ctx context.Context, first record) error {
+	req := variablesRequest(app.PrincipalFromContext(ctx), first.Deploy, app.VariablesChange{})
+	req.Subject = first.Subject + ", with the fork's variables"
+	_, err := r.Run(ctx, req, nil)
 	if err != nil {
 		return fmt.Errorf("deploy %s with the variables for forks: %w", first.Name, err)
 	}

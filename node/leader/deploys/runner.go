@@ -28,6 +28,7 @@ import (
 	"lattice/api"
 	"lattice/api/server"
 	"lattice/app"
+	"lattice/app/fork"
 	"lattice/app/human"
 	"lattice/apply"
 	"lattice/internal/diskspace"
@@ -89,6 +90,8 @@ type Config struct {
 	// CheckApp and CheckSecret return an error unless the principal of ctx can restore an app, or change a secret.
 	CheckApp    func(ctx context.Context, now, earlier app.App) error
 	CheckSecret func(ctx context.Context, name string) error
+
+	DomainURL func() string // see provided.DomainURL
 
 	Caller func(user string) (app.Principal, bool) // with the rights that the user has now
 	Users  func() []api.UserStatus
@@ -236,6 +239,10 @@ func (r *Runner) describe(req Request) (app.Deploy, error) {
 	}
 	if req.Path != "" && !filepath.IsLocal(req.Path) {
 		return d, app.Invalid("invalid path %.100q: use a relative path in the repository", req.Path)
+	}
+
+	if p := r.project(d.Project); p.Fork != nil {
+		d.Name = fork.SetName(p, d.Name)
 	}
 
 	who, err := r.caller(d)

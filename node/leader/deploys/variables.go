@@ -58,7 +58,14 @@ func (r *Runner) ListVariables() []app.Variable {
 // VariablesFor implements server.Variables.
 func (r *Runner) VariablesFor(who app.Principal, project string) (app.ProjectVariables, error) {
 	vars, err := r.Variables(project)
-	return r.markForeign(vars.UsableBy(who, ""), who), err
+	vars = r.markForeign(vars.UsableBy(who, ""), who)
+	if f := r.project(project).Fork; f != nil && who.IsAdmin() && api.HasEditors(r.cfg.Users(), f.Parent) {
+		for name, v := range vars.Values { // any editor may have chosen the values that the fork began with
+			v.Foreign = v.Foreign || (v.OfFork && v.UpdatedAt.Equal(f.CreatedAt))
+			vars.Values[name] = v
+		}
+	}
+	return r.withProvided(project, vars), err
 }
 
 // markForeign returns a copy of vars with app.Variable.Foreign set.

@@ -304,14 +304,18 @@ func (m *Manager) copyReleases(ctx context.Context, o order) error {
 	if len(o.variables) > 0 {
 		o.progress("Setting the variables")
 	}
-	if err := m.cfg.Deploys.Fork(ctx, o.project, o.variables); err != nil || len(o.variables) == 0 {
+	if changed, err := m.cfg.Deploys.Fork(ctx, o.project, o.variables); err != nil || !changed {
+		return err
+	}
+	vars, err := m.cfg.Deploys.VariablesFor(app.PrincipalFromContext(ctx), o.project.Name)
+	if err != nil {
 		return err
 	}
 
 	var apps []app.App
 	for _, a := range m.appsIn(o.project.Name) {
 		if !a.IsService() { // its password is in its data
-			a = fork.WithVariables(a, o.variables)
+			a = fork.WithVariables(a, vars.ForkEnv())
 		}
 		apps = append(apps, a)
 	}

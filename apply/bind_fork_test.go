@@ -1,0 +1,129 @@
+package apply
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"lattice/app"
+	"lattice/app/fork"
+)
+
+// forkCheckout writes a Compose project with the volumes of web, and with files that are given as names and contents.
+func forkCheckout(t *testing.T, volumes string, files ...string) string {
+	dir := filepath.Join(withoutLinks(t.TempDir()), "shop")
+	files = append(files, "compose.yaml", "services: {web: {image: box, volumes: ["+volumes+"]}}")
+	for i := 0; i < len(files); i += 2 {
+		name := filepath.Join(dir, files[i])
+		if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o755), os.WriteFile(name, []byte(files[i+1]), 0o644)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return dir
+}
+
+// stateOfFork returns a fresh fork of a project that mounts everything in dir. The user can't see the parent.
+func stateOfFork(t *testing.T, dir string, at time.Time, skip ...string) State {
+	f, err := Load(t.Context(), Source{Dir: dir})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	parent := f.specs[0].App
+	parent.ApplySet = "shop"
+	for _, bind := range f.specs[0].Binds {
+		v := app.Volume{Source: bind.Source, ReadOnly: bind.ReadOnly, Grant: app.Grant{Dir: dir, File: isFile(bind.Source)}}
+		mountBind(&parent, bind, mounting{cell: "a", volumes: map[bool]app.Volume{bind.ReadOnly: v}})
+	}
+	parent.Declared = app.Declare(parent)
+
+	p := app.Project{Name: "staging", Fork: &app.Fork{Parent: "shop", DataAt: at}}
+	p.Fork.Data = fork.PlanData(p, []app.App{parent}, skip)
+	a, _ := fork.Derive(p, parent)
+	state := State{Projects: []app.Project{p}, Apps: []app.Status{{App: a}}}
+	for _, v := range a.Volumes {
+		stored := app.StoredVolume{ID: v.Source, VolumeKey: v.Key(a.Name, 0)}
+		state.Volumes = append(state.Volumes, app.VolumeStatus{StoredVolume: stored.MountedAs(v)})
+	}
+	return state
+}
+
+func planForFork(t *testing.T, dir string, state State) Step {
+	t.Helper()
+	f, err := Load(t.Context(), Source{Dir: dir, Project: "staging", Directories: MountDirectories})
+	if err == nil {
+		err = new(Engine).placeBinds(t.Context(), f, state, false) // it asks no cell
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	d, err := Plan(f, state, Options{})
+	if err == nil {
+		err = fork.Check(state.Projects[0], d.Steps[0].Want)
+	}
+	if err != nil || len(d.Unused)+len(f.turns)+len(f.switches) > 0 {
+		t.Fatalf("got %v, or the plan leaves or moves data", err)
+	}
+	return d.Steps[0]
+}
+
+func TestAFreshForkHasTheDirectoriesOfItsParent(t *testing.T) {
+	for _, volumes := range []string{
+		"./data:/data", "./data/db:/db", "./conf:/conf:ro", "./conf/site:/site:ro", "/srv/media:/media, /srv/media/new:/new",
+		"./data:/data, /anonymous, ./conf:/conf:ro, ./data/db:/db:ro", ".:/app, ./data:/data, ./conf/site:/site:ro", ".:/app:ro, ./data:/data",
+	} {
+		dir := forkCheckout(t, volumes, "data/db", "rows", "conf/site", "1")
+		for _, skip := range [][]string{nil, {"./data", "./conf"}} {
+			if s := planForFork(t, dir, stateOfFork(t, dir, time.Now().Add(time.Hour), skip...)); s.Action != Keep {
+				t.Errorf("%s, skipping %v: got the changes %v", volumes, skip, s.Changes)
+			}
+		}
+	}
+}
+
+func TestAForkGetsCodeButNoData(t *testing.T) {
+	const volumes = "./data:/data, ./src:/src, ./conf:/conf:ro, ./media:/media:ro"
+	live := forkCheckout(t, volumes, "data/db", "rows", "src/code", "1", "conf/site", "1")
+	state := stateOfFork(t, live, time.Now().Add(-time.Hour))
+	other := []string{".gitignore", "data\n*.log", "data/db", "a developer's", "src/code", "2", "conf/site", "2"}
+
+	for dir, want := range map[string]string{live: "/conf", forkCheckout(t, volumes, other...): "/conf /src"} {
+		var uploaded []string
+		a := planForFork(t, dir, state).Want
+		for _, f := range a.ConfigFiles {
+			uploaded = append(uploaded, f.Path)
+		}
+		for _, v := range a.Volumes {
+			if v.Files != "" {
+				uploaded = append(uploaded, v.Path)
+			}
+			if findVolume(state.Volumes, v.Key(a.Name, 0)).ID == "" || !fork.IsCopyOfMount(v) {
+				t.Errorf("%s isn't one of the fork's copies", v)
+			}
+		}
+		if got := strings.Join(uploaded, " "); got != want {
+			t.Errorf("got uploads for %q, want %q", got, want)
+		}
+	}
+
+	plain := planForFork(t, forkCheckout(t, volumes, other...), state).Want
+	withLog := planForFork(t, forkCheckout(t, volumes, append(other, "src/debug.log", "x")...), state).Want
+	if digestOf(plain.Volumes) != digestOf(withLog.Volumes) {
+		t.Error("a file that Git ignores was uploaded")
+	}
+}
+
+func TestOtherProjectsDontFindTheVolumesOfAFork(t *testing.T) {
+	state := State{Projects: []app.Project{{Name: "staging", Fork: &app.Fork{Parent: "shop"}}}, Volumes: make([]app.VolumeStatus, 2)}
+	state.Volumes[0].VolumeKey = app.VolumeKey{Project: "staging", Name: "data"}
+	state.Volumes[1].VolumeKey = app.VolumeKey{Project: "shop", Name: "data"}
+	for project, name := range map[string]string{"blog": "staging_data", "shop": "staging_data", "staging": "shop_data"} {
+		if source, exists := externalVolume(state.volumesFor(project), name, name, project); exists {
+			t.Errorf("%s finds %s", project, source)
+		}
+	}
+}
