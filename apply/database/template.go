@@ -39,6 +39,8 @@ type Template struct {
 	UnusedVolumes []string `json:"unused_volumes"`  // paths that some images declare as volumes, and that must not get one
 	LocalOnly     []string `json:"local_only"`      // the arguments that keep other containers from connecting
 
+	InForks []ForkArgs `json:"in_forks"`
+
 	Program   string `json:"program"`   // the server, by which a container is recognized
 	Commands  string `json:"commands"`  // the name of the script
 	Extension string `json:"extension"` // of a dump's file

@@ -16,6 +16,11 @@ x-template:
   commands: postgres.sh
   extension: .sql
   local_only: [-c, listen_addresses=127.0.0.1]
+  # A fork has no standbys, archive or publishers. Its commits would wait for them, and its WAL would pile up.
+  in_forks:
+    - args: [--synchronous_standby_names=, --archive_mode=off]
+    - {since: 10, args: [--max_logical_replication_workers=0]}
+    - {since: 13, args: [--max_slot_wal_keep_size=256MB]}
   # Images before version 18 declare a volume here.
   unused_volumes: [/var/lib/postgresql/data]
   repositories: [postgres, postgresql, postgis, pgvector, timescaledb]

@@ -292,7 +292,7 @@ func (m *Manager) scrub(ctx context.Context, o order, apps []app.App) error {
 // install replaces the apps of a fork with stopped ones, and deletes their logs, which may quote data from before the scrub.
 func (m *Manager) install(ctx context.Context, name string, apps []app.App) error {
 	names := m.cfg.Scheduler.AppNames(name)
-	err := m.cfg.Scheduler.ReplaceForkApps(app.WithPrincipal(ctx, app.System()), name, apps)
+	err := m.cfg.Scheduler.ReplaceForkApps(app.WithPrincipal(ctx, app.System()), name, m.cfg.Services.WithForkArgs(apps))
 	for _, full := range append(names, m.cfg.Scheduler.AppNames(name)...) {
 		m.cfg.ForgetLogs(full)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"lattice/app"
 	"lattice/app/fork"
+	"lattice/apply/database"
 )
 
 // HasProject reports whether a project has, or had, a database whose record is kept.
@@ -47,6 +48,21 @@ func (m *Manager) Fork(ctx context.Context, p app.Project, apps []app.App) ([]ap
 		}
 	}
 	return apps, nil
+}
+
+// WithForkArgs returns the apps of a fork, with the arguments that its databases need there. It doesn't modify apps.
+func (m *Manager) WithForkArgs(apps []app.App) []app.App {
+	apps = slices.Clone(apps)
+	for i, a := range apps {
+		rec, exists := m.records.Get(a.Name)
+		if !exists || !a.IsService() {
+			continue
+		}
+		if t, err := database.Find(rec.Template); err == nil {
+			apps[i].Args = t.ArgsInFork(a.Args, rec.Versions[0].Major)
+		}
+	}
+	return apps
 }
 
 func (m *Manager) loadSettled(name string) (service, error) {
