@@ -18,11 +18,11 @@ func readProtection(ctx context.Context, c *client.Client, in *doctor.ClusterInp
 	if in.Volumes, err = c.Volumes(ctx); err != nil {
 		return err
 	}
+	if in.Projects, err = c.Projects(ctx); err != nil {
+		return err
+	}
 
 	if slices.ContainsFunc(in.Apps, func(st app.Status) bool { return len(st.PinningMounts()) > 0 }) {
-		if in.Projects, err = c.Projects(ctx); err != nil {
-			return err
-		}
 		if in.VolumeSettings, err = c.ClusterVolumeSettings(ctx); err != nil {
 			return err
 		}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/diagnose/doctor"
 	"lattice/diagnose/explain"
 )
 
@@ -51,6 +52,17 @@ type Input struct {
 	LeadsSince   time.Time // the beginning of the leader's term
 
 	Open []app.Alert // the alerts that are open now
+
+	Forks doctor.Forks // nothing in these projects raises an alert
+}
+
+func (in Input) withoutForks() Input {
+	in.Apps = doctor.Without(in.Apps, in.Forks.HasApp)
+	in.Volumes = doctor.Without(in.Volumes, in.Forks.HasVolume)
+	in.Problems = doctor.Without(in.Problems, in.Forks.HasProblem)
+	in.Tasks = doctor.Without(in.Tasks, func(t app.Task) bool { return in.Forks.Has(t.Name) })
+	in.Deploys = doctor.Without(in.Deploys, func(d app.Deploy) bool { return in.Forks[d.Project] })
+	return in
 }
 
 // A Condition is a current problem that becomes an alert after lasting for Hold. Since is zero if unknown.
@@ -76,6 +88,7 @@ type detector struct {
 
 // Detect returns the current problems of a cluster, with lost machines first. No two results have the same ID.
 func Detect(in Input) []Condition {
+	in = in.withoutForks()
 	d := &detector{Input: in, facts: explain.Input{Program: program, Now: in.Now, Cells: in.Cells, Brains: in.Brains, Volumes: in.Volumes}}
 	d.findMachines()
 	d.checkApps()

@@ -26,9 +26,8 @@ type ClusterInput struct {
 	Brains  []app.Brain
 	Volumes []app.VolumeStatus
 
-	// Only needed if an app has app.Status.PinningMounts:
 	Projects       []app.Project
-	VolumeSettings app.VolumeSettings // of the cluster
+	VolumeSettings app.VolumeSettings // of the cluster; only needed if an app has app.Status.PinningMounts
 
 	BackupsOn        string               // the brain whose own disk has the backups; empty if stored elsewhere
 	DirectoryBackups map[string]time.Time // the newest of each mounted directory, by app.DirectoryName
@@ -36,6 +35,7 @@ type ClusterInput struct {
 
 // Cluster checks a cluster: versions, cells and their hosts, apps, volumes, strays and events.
 func Cluster(in ClusterInput) []app.Finding {
+	in = in.withoutForks()
 	fs := []app.Finding{in.checkVersions()}
 	fs = append(fs, in.checkProtocols()...)
 	fs = append(fs, in.checkCells()...)

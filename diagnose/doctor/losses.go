@@ -18,6 +18,7 @@ const RecentBackup = 36 * time.Hour
 // Losses returns a finding for each machine, with the consequences of losing that machine now. The findings are never
 // warnings, because a single machine without copies is a valid choice.
 func Losses(in ClusterInput) (fs []app.Finding) {
+	in = in.withoutForks()
 	var machines []string
 	for _, c := range in.Cells {
 		if c.State != app.CellDead {

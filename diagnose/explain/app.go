@@ -18,7 +18,7 @@ func App(f Input, st app.Status, index int) Explanation {
 	ac := appContext{Input: f, status: st, instance: in}
 	s := Explanation{Subject: "app " + st.App.Name, History: truncate(ac.history(), f.Program, st.App.Name), Status: ac.currentStatus()}
 	s.Healthy, s.Summary, s.Suggestions = ac.diagnose()
-	s = ac.withSleep(ac.withServing(s))
+	s = ac.withFork(ac.withSleep(ac.withServing(s)))
 	return f.withProblems(s, affects(st.App.Name))
 }
 

@@ -15,7 +15,7 @@ func (ac appContext) withSleep(e Explanation) Explanation {
 	s := ac.instance.Sleep
 	switch {
 	case s != nil:
-	case a.SleepAfter == 0 && ac.Project.SleepAfter == 0:
+	case ac.Project.Fork != nil, a.SleepAfter == 0 && ac.Project.SleepAfter == 0:
 		return e
 	case a.HostNetwork:
 		e.Status = append(e.Status, "it never sleeps, because it's in the network of its cell, where its connections can't be identified")

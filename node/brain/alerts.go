@@ -25,11 +25,13 @@ func (l *leader) openAlerts() (err error) {
 // observe returns the data that 'ltc doctor' and 'ltc explain' would get from the API, except for facts that need a
 // connection.
 func (l *leader) observe() alertrules.Input {
+	forks := l.sched.Forks()
 	in := alertrules.Input{
 		Now: time.Now(), Cells: l.sched.Cells(), Apps: l.sched.Statuses(), Tasks: l.sched.Tasks(), Volumes: l.sched.Volumes().List(),
 		Deploys: l.deploys.Deploys(""), Problems: doctorAPI{l}.Problems(), Requests: l.history.FailedRequests(explain.ErrorWindow),
 		Findings: map[string][]app.Finding{l.node: append(doctor.BrainHost(l.cfg.DataDir), l.checkCertificates()...)},
 	}
+	in.Forks = doctor.ForksAmong(append(forks, l.sched.Forks()...)) // one may have come or gone meanwhile
 	in.Brains, _ = l.quorum.Brains()
 	for _, b := range in.Brains {
 		reported, _ := l.standbyProblems.Load(b.Name)
