@@ -147,6 +147,14 @@ func (r *Router) AppsOf(host string) []string {
 	return slices.Compact(names)
 }
 
+// IsForkHost reports whether a fork has a route for exactly this host.
+func (r *Router) IsForkHost(host string) bool {
+	var buf [maxHostLen]byte
+	t := r.table.Load()
+	h := t.exactHosts.get(t.seed, normalizeHost(&buf, host))
+	return h != nil && slices.ContainsFunc(h.appendTo(nil), func(route *Route) bool { return route.inFork })
+}
+
 // IsOwnHost reports whether a Host header names Options.OwnHost.
 func (r *Router) IsOwnHost(host string) bool {
 	if r.OwnHost == "" {

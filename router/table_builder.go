@@ -44,6 +44,7 @@ type builtApp struct {
 	fingerprint uint64 // of everything that routes was built from
 	routes      []appRoute
 	defaultHost string // the host of the primary port; empty if the app has no default routes
+	inFork      bool
 }
 
 // NewTableBuilder returns a TableBuilder without apps. domain is appended to hosts without a dot. ports are the
@@ -101,6 +102,7 @@ func (b *TableBuilder) Set(s *app.Status) {
 	before := built.routes
 	built.fingerprint = fingerprint
 	built.routes = appRoutes(s, b.domain, b.ports, b.local)
+	built.inFork = s.ForkOf != ""
 	built.defaultHost = ""
 	if s.App.HasDefaultRoutes() {
 		built.defaultHost = qualifyHost(s.App.DefaultHost(0), b.domain)
@@ -193,6 +195,7 @@ func (b *TableBuilder) rebuildRoute(host, path, name string) {
 
 	for _, n := range b.oneProject(routeKey{host, path}, names) {
 		r.addApp(n, findAppRoute(b.apps[n].routes, host, path))
+		r.inFork = b.apps[n].inFork
 	}
 	if old != nil {
 		r.Policy = r.Policy.reuseIfSame(old.Policy)

@@ -35,7 +35,8 @@ type acmeIssuer struct {
 	cache     *certmagic.Cache
 	storage   *sharedStorage
 	hasRoute  func(string) bool
-	domain    func() string // nil: no DNS challenge
+	isFork    func(string) bool // may be nil
+	domain    func() string     // nil: no DNS challenge
 	log       *slog.Logger
 	ctx       context.Context // canceled by stop
 	stop      func()
@@ -63,6 +64,7 @@ type Failure struct {
 func newACMEIssuer(cfg ACME, log *slog.Logger) *acmeIssuer {
 	moveDamaged(cfg.Dir, log)
 	i := &acmeIssuer{hasRoute: cfg.HasRoute, log: log, pending: map[string]request{}, failures: map[string]Failure{}}
+	i.isFork = cfg.IsFork
 	i.storage = newSharedStorage(cfg.Dir, cfg.Exchange, log)
 	quiet := zap.NewNop() // logEvent logs what matters
 	i.cache = certmagic.NewCache(certmagic.CacheOptions{
@@ -103,7 +105,7 @@ func (i *acmeIssuer) allowIssue(_ context.Context, name string) error {
 	if !i.hasRoute(name) {
 		return fmt.Errorf("%s has no route", name)
 	}
-	return nil
+	return i.checkForkBudget(name)
 }
 
 func (i *acmeIssuer) logEvent(_ context.Context, event string, data map[string]any) error {
@@ -165,13 +167,22 @@ func (i *acmeIssuer) describe(name string) app.HostCertificate {
 	state := app.HostCertificate{Source: app.CertificateFromACME, Error: i.failures[name].Error}
 	i.mu.Unlock()
 
-	chain, _ := i.storage.FileStorage.Load(i.ctx, certmagic.StorageKeys.SiteCert(i.issuer.IssuerKey(), name)) // it may not exist yet
-	if block, _ := pem.Decode(chain); block != nil {
-		if leaf, err := x509.ParseCertificate(block.Bytes); err == nil && time.Now().Before(leaf.NotAfter) {
-			state.ExpiresAt = leaf.NotAfter
-		}
+	if leaf := i.stored(name); leaf != nil && time.Now().Before(leaf.NotAfter) {
+		state.ExpiresAt = leaf.NotAfter
 	}
 	return state
+}
+
+// stored returns the certificate for name from the disk, or nil.
+func (i *acmeIssuer) stored(name string) *x509.Certificate {
+	chain, _ := i.storage.FileStorage.Load(i.ctx, certmagic.StorageKeys.SiteCert(i.issuer.IssuerKey(), name)) // it may not exist yet
+	block, _ := pem.Decode(chain)
+	if block == nil {
+		return nil
+	}
+
+	leaf, _ := x509.ParseCertificate(block.Bytes) // nil if it's damaged
+	return leaf
 }
 
 // has reports whether a certificate for name is in memory.

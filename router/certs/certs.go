@@ -52,6 +52,7 @@ type ACME struct {
 	HTTPPort  int                    // where the router handles http-01 challenges
 	HTTPSPort int                    // where the router handles tls-alpn-01 challenges
 	HasRoute  func(host string) bool // certificates are only requested for these hosts; *.x asks for a wildcard route
+	IsFork    func(host string) bool // these hosts leave a part of the CA's rate limit to others; may be nil
 	Exchange  ExchangeFunc           // shares certificates and challenges with the other routers
 
 	// DNSDomain returns the cluster's domain. If DNSDomain is set, the leader proves names by the DNS challenge, see

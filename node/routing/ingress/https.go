@@ -154,7 +154,7 @@ func (in *Ingress) acmeConfig(s wire.CertificateSettings) *certs.ACME {
 			return in.ACMEExchange(ctx, r)
 		},
 		HTTPPort: run.Port(in.httpLn), HTTPSPort: run.Port(in.https.ln),
-		HasRoute: in.hasRoute,
+		HasRoute: in.hasRoute, IsFork: func(host string) bool { return in.Router.IsForkHost(host) },
 	}
 
 	if s.DNSChallenge {
