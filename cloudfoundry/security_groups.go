@@ -142,6 +142,7 @@ func (c *call) applyGroups(groups []securityGroup, spaces []spaceRecord) error {
 		now, _ := first(projects, "Project", func(p app.Project) bool { return p.Name == s.Project })
 		egress := egressFor(groups, s.GUID)
 		switch wanted := egressText(now.WithEgress(egress)); {
+		case now.Fork != nil: // groups only limit it through its parent
 		case wanted == s.Egress && wanted == egressText(now):
 		case now.Egress != nil && egressText(now) != s.Egress && egressText(now) != wanted:
 			c.warn("Security groups don't apply to the space %s, which has rules from `ltc project egress %[1]s`.", s.Name)
@@ -371,6 +372,9 @@ func (c *call) bindGroup() (any, error) {
 func (c *call) checkFollowsGroups(s spaceRecord) error {
 	projects, err := c.lattice.Projects(c.r.Context())
 	now, _ := first(projects, "Project", func(p app.Project) bool { return p.Name == s.Project })
+	if now.Fork != nil {
+		return unprocessable("The space %s is a fork, so groups don't apply to it. See `ltc fork update --help`.", s.Name)
+	}
 	if err == nil && now.Egress != nil && egressText(now) != s.Egress && !reflect.DeepEqual(now.Egress, c.Egress(s.Project)) {
 		return unprocessable("The space %s has rules from ltc, so groups don't apply to it. Remove them with `ltc project egress %s any`.",
 			s.Name, s.Project)

@@ -316,6 +316,14 @@ func (c *call) deleteSpace() (any, error) {
 
 // removeSpace deletes a space with its apps, services, routes and roles.
 func (c *call) removeSpace(s spaceRecord) error {
+	projects, err := c.lattice.Projects(c.r.Context())
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(projects, func(p app.Project) bool { return p.Name == s.Project && p.Fork != nil }) {
+		return unprocessable("The space %s is a fork. Remove it with `ltc fork remove %s`.", s.Name, s.Project)
+	}
+
 	apps, err := c.allApps()
 	if err != nil {
 		return err

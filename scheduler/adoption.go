@@ -98,9 +98,14 @@ func (s *Scheduler) collectStray(a *adoption, in app.Instance) error {
 		return fmt.Errorf("app or task %q %w: discard its strays, or remove the app or delete the task and adopt again", in.App, app.ErrExists)
 	case i < 0:
 		return app.Conflict("its cell doesn't know its settings: 'ltc cluster adopt --discard %s' stops it", in.App)
-	case in.Task != nil:
+	}
+	if err := s.checkStrayRole(&reported[i]); err != nil {
+		return err
+	}
+
+	if in.Task != nil {
 		a.Change.PutTasks = []app.Task{adoptedTask(in, reported[i])}
-	default:
+	} else {
 		if err := s.volumes.Adopt(&a.Step, in.Cell, reported[i]); err != nil {
 			return err
 		}

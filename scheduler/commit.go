@@ -133,7 +133,7 @@ func (s *Scheduler) applyCommitted(c app.StoreChange) {
 
 	s.features = mergeFeatures(s.features, c.PutFeatures)
 	for _, p := range c.PutProjects {
-		if !reflect.DeepEqual(s.projects[p.Name].Egress, p.Egress) {
+		if !reflect.DeepEqual(s.projects[p.Name].Egress, p.Egress) || isOpenFork(s.projects[p.Name]) != isOpenFork(p) {
 			for cell := range s.network.Cells {
 				s.notifyCell(cell)
 			}

@@ -84,6 +84,10 @@ func (s *Scheduler) RouteFindings(ctx context.Context) []app.Finding {
 	edited := s.cfg.EditedProjects()
 	var all []app.Finding
 	for _, a := range s.appsIn(app.PrincipalFromContext(ctx)) {
+		if s.Project(app.ProjectOf(a.Name)).Fork != nil { // it would repeat its parent's findings
+			continue
+		}
+
 		editors := app.System()
 		if _, project := app.SplitName(a.Name); slices.Contains(edited, project) {
 			editors = app.ProjectPrincipal(project)

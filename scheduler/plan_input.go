@@ -111,9 +111,9 @@ func (s *Scheduler) observedInstances(name string, now time.Time) (placed []plac
 	return placed, unsteady
 }
 
-// asleepMB returns placement.Instance.AsleepMB.
+// asleepMB returns placement.Instance.AsleepMB. Sleeping forks never keep room from others.
 func (s *Scheduler) asleepMB(in *app.Instance) int {
-	if !s.cfg.Overcommit {
+	if !in.Asleep() || (!s.cfg.Overcommit && s.forkParent(in.App) == "") {
 		return 0
 	}
 	return in.AsleepMemoryMB()

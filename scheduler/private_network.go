@@ -302,8 +302,8 @@ func (s *Scheduler) cellNetwork(cell string) *wire.CellNetwork {
 	n.Sources = s.network.ContainerSources(cell)
 
 	for name, p := range s.projects {
-		if p.Egress != nil {
-			n.Egress[name] = *s.withDefaultEgress(p).Egress
+		if p.Egress != nil || p.Fork != nil {
+			s.addEgress(n, cell, name)
 		}
 	}
 	return n

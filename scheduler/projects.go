@@ -69,8 +69,8 @@ func (s *Scheduler) addDefaultEgress(cell string, w wire.CellDesiredState) {
 		add(s.reports[cell].Instances[i].App)
 	}
 	for project := range here {
-		if e := s.withDefaultEgress(s.project(project)).Egress; e != nil && w.Network != nil {
-			w.Network.Egress[project] = *e
+		if w.Network != nil {
+			s.addEgress(w.Network, cell, project)
 		}
 	}
 }

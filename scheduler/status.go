@@ -386,5 +386,6 @@ func (s *Scheduler) DesiredState(cell string) (wire.CellDesiredState, error) {
 
 	s.addSleepOrders(cell, w.Assignments)
 	s.addDefaultEgress(cell, w)
+	s.markForks(w)
 	return w, nil
 }

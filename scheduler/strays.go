@@ -174,7 +174,7 @@ func (s *Scheduler) settleStrays() error {
 // waitingTwin returns a placement that waits for a stray's data or ports, with the same settings and volumes. The caller holds s.mu.
 func (s *Scheduler) waitingTwin(in *app.Instance, as wire.Assignment) (app.Placement, bool) {
 	var volumeChanges volumes.Step
-	if in.Task != nil || in.State == app.Completed || s.apps[in.App].Stopped {
+	if in.Task != nil || in.State == app.Completed || s.apps[in.App].Stopped || s.checkStrayRole(&as) != nil {
 		return app.Placement{}, false
 	}
 

@@ -30,7 +30,9 @@ func (a *Agent) strays() (all []wire.Assignment) {
 	for _, in := range a.allInstances() {
 		if s := in.state(); s.Stray() {
 			as := s.Assignment
-			all = append(all, wire.Assignment{ID: as.ID, Index: as.Index, App: as.App, Task: as.Task, Volumes: as.Volumes, ChangedAt: as.ChangedAt})
+			all = append(all, wire.Assignment{
+				ID: as.ID, Index: as.Index, App: as.App, Task: as.Task, Volumes: as.Volumes, ChangedAt: as.ChangedAt, Fork: as.Fork,
+			})
 		}
 	}
 	return all

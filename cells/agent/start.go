@@ -14,6 +14,9 @@ import (
 	"lattice/cells/agent/lifecycle"
 )
 
+// forkOOMScore makes the kernel kill the processes of forks first when the machine runs out of memory.
+const forkOOMScore = 1000
+
 // start is lifecycle.JobStart. An instance that wakes keeps its container's ID and its address.
 func (in *instance) start(ctx context.Context, s *lifecycle.State) error {
 	if err := in.makeRoomForBuild(ctx, s); err != nil {
@@ -42,6 +45,7 @@ func (in *instance) start(ctx context.Context, s *lifecycle.State) error {
 		return fmt.Errorf("allocate an address for the instance: %w", err)
 	}
 
+	p.attachment.Fork = s.Assignment.Fork
 	in.agent.watchClients(in.assignment(), p.attachment)
 	if err := in.launch(ctx, s, img, p); err != nil {
 		in.agent.endClientWatch(p.guid, false)
@@ -143,6 +147,9 @@ func (a *Agent) containerSpec(s *lifecycle.State, img cells.Image, p runtimeInfo
 	if s.IsKept() {
 		spec.Kept = as.ID
 		spec.Hostname = cmp.Or(spec.Hostname, composeHostname(as.App, s.Status()))
+	}
+	if as.Fork != "" {
+		spec.OOMScoreAdj = forkOOMScore
 	}
 	spec.Build = buildKind(s)
 	if spec.Build != "" {

@@ -99,14 +99,14 @@ func (t *table) ownServers(from netip.Addr) (servers []upstream, chosen bool) {
 
 		to := netip.AddrPortFrom(ip, 53)
 		networks := slices.DeleteFunc([]string{"udp", "tcp"}, func(network string) bool {
-			return ip != from && !t.config.MayConnect(app.JoinName(name, project), network, to)
+			return ip != from && !t.mayAsk(from, app.JoinName(name, project), network, to)
 		})
 		if len(networks) > 0 {
 			servers = append(servers, upstream{to.String(), networks})
 		}
 	}
 
-	return servers, len(t.config.Servers[from]) > 0 || t.config.NoEgress[app.JoinName(name, project)]
+	return servers, len(t.config.Servers[from]) > 0 || t.config.NoEgress[app.JoinName(name, project)] || t.isClosedFork(from, project)
 }
 
 // resolvers returns the addresses of the host's resolvers. The file is read again after being changed or replaced.

@@ -41,6 +41,10 @@ func (n *Network) Attach(ctx context.Context, l cells.Attachment, pid int) error
 		return fmt.Errorf("connect %s: %w", l.GUID, err)
 	}
 
+	n.mu.Lock()
+	h.attachment.Fork = l.Fork
+	n.mu.Unlock()
+
 	n.beginClientWatch(h)
 	connected := time.Now()
 	if err := n.publishPorts(h); err != nil {
@@ -86,7 +90,15 @@ func (n *Network) Release(_ context.Context, guid string) error {
 
 // detach undoes the changes that Attach made in the kernel.
 func (n *Network) detach(h *allocation) error {
-	return errors.Join(n.unpublishPorts(h), n.deleteVeth(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: n.linkName(h.attachment.IP)}}))
+	link := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: n.linkName(h.attachment.IP)}}
+	if h.attachment.Fork == "" {
+		return errors.Join(n.unpublishPorts(h), n.deleteVeth(link))
+	}
+
+	if err := n.deleteVeth(link); err != nil { // first, because containers that share the network may still be running
+		return err
+	}
+	return n.unpublishPorts(h)
 }
 
 // connect creates a veth pair between the host and the network namespace of

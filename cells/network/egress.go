@@ -51,7 +51,7 @@ func (n *Network) egressChains(refuse []expr.Any) []ruleChain {
 			rules = append(rules, allowed(r)...)
 		}
 
-		if e.LogRefused {
+		if e.LogRefused || project == closedFork {
 			rules = append(rules, concatExprs(protocol(unix.IPPROTO_TCP), remember()), concatExprs(protocol(unix.IPPROTO_UDP), remember()))
 		}
 		all = append(all, ruleChain{n.regularChain(name), append(rules, refuse)})
@@ -64,12 +64,17 @@ func (n *Network) egressChains(refuse []expr.Any) []ruleChain {
 // allows nothing.
 const noEgress = "!"
 
-// limitOf returns what stands for the containers of an app in n.limited, if anything does. The caller must hold n.mu.
-func (n *Network) limitOf(appName string) string {
-	if n.private.NoEgress[appName] {
+// limitOf returns what stands for a container in n.limited, if anything does. The caller must hold n.mu.
+func (n *Network) limitOf(l cells.Attachment) string {
+	if n.private.NoEgress[l.App] {
 		return noEgress
 	}
-	return app.ProjectOf(appName)
+
+	key := l.Fork.EgressKey(app.ProjectOf(l.App))
+	if _, isListed := n.private.Egress[key]; l.Fork != "" && !isListed {
+		return closedFork
+	}
+	return key
 }
 
 // allowed returns the rules that accept what r allows.

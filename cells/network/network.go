@@ -77,7 +77,7 @@ type Network struct {
 	services     elements               // of the private network
 	sizes        []int                  // numbers of instances for which the table has a map
 	groups       groups                 // of containers
-	limited      []string               // projects with an Egress, in order, and then noEgress if it is used
+	limited      []string               // the keys of Egress, in order, then closedFork, and then noEgress if it is used
 	sources      map[string]string      // elements of sourcesMap
 	full         map[string]bool        // projects that may open no more connections, see LimitConnections
 	groupNumbers map[string]uint32      // that stand for groups in the table

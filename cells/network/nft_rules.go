@@ -97,9 +97,9 @@ func (n *Network) chains() []ruleChain {
 	}
 
 	if private.IsValid() {
-		chains = append(append(chains, n.privateChains(private)...), n.toRouterChain(private))
+		return append(append(chains, n.privateChains(private)...), n.toRouterChain(private))
 	}
-	return chains
+	return append(chains, n.sealedChains()...)
 }
 
 func (n *Network) chain(name string, t nftables.ChainType, hook *nftables.ChainHook, prio *nftables.ChainPriority) *nftables.Chain {

@@ -72,13 +72,17 @@ func (n *Network) publishPorts(h *allocation) error {
 		n.log.Warn("nftables table was changed, rewriting it", "addr", n.table.Name, "reason", err)
 		return n.rewriteTable()
 	}
+	if n.isSealed(h.attachment) {
+		return n.rewriteTable()
+	}
 	return nil
 }
 
 // unpublishPorts undoes publishPorts.
 func (n *Network) unpublishPorts(h *allocation) error {
 	err := n.setElements(h, false)
-	if errors.Is(err, unix.ENOENT) { // some or all elements are gone already
+	lacksElements := errors.Is(err, unix.ENOENT)
+	if lacksElements || n.isSealed(h.attachment) {
 		return n.rewriteTable()
 	}
 	return err
@@ -233,13 +237,14 @@ func (n *Network) addContainer(es elements, l cells.Attachment) {
 	ip := l.IP.AsSlice()
 	es.add(containersSet, slices.Concat(ip, ip), nil)
 	if n.private.Range.IsValid() {
-		es.add(groupMap, ip, n.groupNumber(n.groups.of(l.App)))
+		group, clients := n.groupsOf(l)
+		es.add(groupMap, ip, n.groupNumber(group))
 		es.add(projectMap, ip, n.groupNumber(app.ProjectOf(l.App)))
 		if n.full[app.ProjectOf(l.App)] {
 			es.add(fullSet, ip, nil)
 		}
 
-		n.addReach(es, n.groups.clientsOf(cells.Service{App: l.App}), l.IP)
+		n.addReach(es, clients, l.IP)
 		for at, to := range n.chosen[app.ProjectOf(l.App)] {
 			es.add(chosenMap, slices.Concat(ip, at.AsSlice()), to.AsSlice())
 		}
@@ -247,7 +252,7 @@ func (n *Network) addContainer(es elements, l cells.Attachment) {
 		for from, as := range n.fixed[app.ProjectOf(l.App)] {
 			es.add(fixedMap, slices.Concat(from.AsSlice(), ip), as.AsSlice())
 		}
-		if i := slices.Index(n.limited, n.limitOf(l.App)); i >= 0 {
+		if i := slices.Index(n.limited, n.limitOf(l)); i >= 0 {
 			es.add(limitedSet(i), ip, nil)
 		}
 	}

@@ -243,7 +243,7 @@ func (n *Network) setServices(p cells.PrivateNetwork) (removed, added elements, 
 	}
 
 	n.groups = groups
-	n.limited = slices.Sorted(maps.Keys(p.Egress))
+	n.limited = append(slices.Sorted(maps.Keys(p.Egress)), closedFork)
 	if len(p.NoEgress) > 0 {
 		n.limited = append(n.limited, noEgress)
 	}

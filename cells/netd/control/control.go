@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"time"
 
+	"lattice/app"
 	"lattice/cells"
 )
 
@@ -30,6 +31,8 @@ type Config struct {
 	Servers map[netip.Addr][]string
 	// OwnSearch has the containers with search domains of their own, which replace the host's.
 	OwnSearch map[netip.Addr]bool
+
+	Forks map[netip.Addr]app.ForkRole // the containers of forks
 
 	NoNames bool       // no name server: the machine has no containers
 	Domains []string   // host names in these domains resolve to Router

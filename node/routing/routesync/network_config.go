@@ -51,6 +51,9 @@ func (p *PrivateNetwork) config(member wire.CellNetwork) control.Config {
 		for _, in := range a.Instances {
 			if !routes.localKnown && in.Cell == p.id { // after a restart, the containers still have questions
 				here = append(here, in.Instance())
+				if a.ForkOf != "" {
+					here[len(here)-1].Fork = app.ForkWorkload
+				}
 			}
 			if ip, err := netip.ParseAddr(in.IP); err == nil && !a.NoAddress {
 				users[ip] = name
@@ -118,9 +121,20 @@ func (p *PrivateNetwork) config(member wire.CellNetwork) control.Config {
 	delete(hosts, "")
 	return control.Config{
 		PrivateNetwork: n, Containers: local, Servers: servers, Domains: []string{routes.domain}, Hosts: forAll, ProjectHosts: hosts,
-		Router: p.routerAddress(routes), OwnSearch: ownSearch, Unlisted: unlisted,
+		Router: p.routerAddress(routes), OwnSearch: ownSearch, Unlisted: unlisted, Forks: forkRoles(here),
 		Interface: p.tunnelName, Port: app.TunnelPort,
 	}
+}
+
+// forkRoles returns control.Config.Forks.
+func forkRoles(here []app.Instance) map[netip.Addr]app.ForkRole {
+	roles := map[netip.Addr]app.ForkRole{}
+	for _, in := range here {
+		if ip, err := netip.ParseAddr(in.IP); err == nil && in.Fork != "" {
+			roles[ip] = in.Fork
+		}
+	}
+	return roles
 }
 
 // networkMembers returns all apps, and anything else that runs on this cell with fewer rights than the project: tasks,

@@ -42,8 +42,11 @@ func (p *PrivateNetwork) logRefused(ctx context.Context) error {
 			}
 
 			project := app.ProjectOf(in.App)
-			p.logEvent(in.ID, in.App, in.Index, app.SourceCell,
-				fmt.Sprintf("refused a connection to %v/%s, which the rules of the project %s don't allow", c.To, c.Protocol, project))
+			text := fmt.Sprintf("refused a connection to %v/%s, which the rules of the project %s don't allow", c.To, c.Protocol, project)
+			if in.Fork == app.ForkWorkload {
+				text += ": it's a fork, see 'ltc fork update --help'"
+			}
+			p.logEvent(in.ID, in.App, in.Index, app.SourceCell, text)
 		}
 	}
 
