@@ -199,7 +199,7 @@ func (t *templateCmd) save(details app.TemplateDetails) error {
 			t.st.Warn("a .gitignore matches %s, so the next deploy would leave it out: add an exception", name)
 		}
 	}
-	t.remember(tree.Dir, app.Deploy{Name: details.Project, Project: details.Project})
+	t.remember(tree.Dir, details.Project, details.Project)
 	return nil
 }
 
