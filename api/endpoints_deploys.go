@@ -29,6 +29,7 @@ var (
 		Params: []Param{
 			param[string](InQuery, "name", "NAME or PROJECT/NAME, as at the end of the URL of a Git remote."),
 			param[bool](InQuery, "compose", "The files are a Compose project, which gets a project of its own unless `name` has one."),
+			param[bool](InQuery, "rehearse", "Try the deploy on a fork first. The default is the project's setting."),
 			param[bool](InQuery, "reset", "Undo the settings that were made by hand."),
 		},
 	})

@@ -15,4 +15,6 @@ type DeployUpload struct {
 	Name    string // NAME or PROJECT/NAME
 	Compose bool   // the files are a Compose project
 	Reset   bool   // undo the settings that were made by hand
+
+	Rehearse *bool // try the deploy on a fork first; nil: as the project's settings say
 }

@@ -25,6 +25,8 @@ type serviceBuilder struct {
 	quiet   bool
 	change  func(*app.Build) // applies the options of the command line; may be nil
 
+	rehearsed bool // no app may get a new secret yet
+
 	due  []manifest.Spec
 	made map[api.TagName]string // cluster/NAME@DIGEST
 }
@@ -166,6 +168,13 @@ func (b *serviceBuilder) setSecrets(ctx context.Context, r app.BuildRequest) err
 		}
 
 		content, err := readSecretOf(b.secrets[i])
+		var change api.SecretChange
+		if err == nil && b.rehearsed {
+			change, err = b.e.Brain.SetSecret(ctx, b.secrets[i].Name, content, true)
+		}
+		if change.Changed && len(change.Apps) > 0 {
+			return cannotRehearse("changing the secret " + name + ", which both a build and a service use,")
+		}
 		if err == nil {
 			_, err = b.e.Brain.SetSecret(ctx, b.secrets[i].Name, content, false)
 		}

@@ -88,6 +88,7 @@ func (c *convergence) startOnlyChanged(keepStopped bool) {
 			return in.ContainerState() != app.ContainerCreated
 		})
 		s.start = s.start || neverRan // a dependency failed last time
+		s.start = s.start || (s.mustRun && s.have.App.Stopped)
 		if keepStopped && s.have.App.Stopped {
 			s.start = s.oneShot && needed[s.App]
 		}

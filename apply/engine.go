@@ -34,6 +34,9 @@ type Engine struct {
 	// BeforePrune, if not nil, is called when all other steps of Run have succeeded, and apps are about to be removed.
 	BeforePrune func() error
 
+	Rehearse   *bool      // whether Run and Up try new versions on a fork first; nil: as the project's settings say
+	Rehearsals Rehearsals // nil: the Engine itself
+
 	Timeout time.Duration // of each wait for an app; 0: DefaultTimeout
 	NoWait  bool          // Run and Remove don't wait for apps, only for tasks
 	Program string        // the command that hints name; empty: ltc

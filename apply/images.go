@@ -136,6 +136,7 @@ func (e *Engine) provideImages(ctx context.Context, f *Files, steps []Step, stat
 	}
 
 	b := newServiceBuilder(e, f.source.reader, f.secrets, o.Images.QuietBuild)
+	b.rehearsed = !o.DepsOnly && e.rehearses(f.Compose.Name, *state)
 	for _, s := range specs {
 		if o.Images.mustBuild(s, state.Images[tagOf(s)]) {
 			b.add(s)

@@ -46,6 +46,7 @@ type Step struct {
 
 	newSecret  bool // a secret that it uses changes
 	secretOnly bool // and nothing else does
+	mustRun    bool // in a rehearsal: the app is started even if it is stopped
 
 	// Only for Compose services:
 	have           app.Status // before the step; zero for Create
@@ -121,7 +122,9 @@ type Deployment struct {
 	skipped   []string          // see app.AppInputs.Skipped
 	editions  map[string]string // by app, including skipped apps; see app.Declared.Edition
 
-	releaseKey string // see app.ReleaseRequest
+	releaseKey  string // see app.ReleaseRequest
+	state       State  // that the plan is based on
+	isRehearsal bool   // it makes no release, so a failure isn't undone
 }
 
 // Plan is a pure function that compares files with the state of the cluster.
@@ -130,7 +133,7 @@ func Plan(f *Files, state State, o Options) (*Deployment, error) {
 		return nil, fail(BadInput, errors.New("--prune with standard input needs --set NAME, which says whose apps to remove"))
 	}
 
-	d := &Deployment{files: f, options: o, editions: map[string]string{}}
+	d := &Deployment{files: f, options: o, state: state, editions: map[string]string{}}
 	live := liveApps(state.Apps)
 	if f.isInDefault(live) {
 		return nil, &Failure{

@@ -45,6 +45,10 @@ func (e *Engine) Prepare(ctx context.Context, f *Files, o Options) (*Deployment,
 		return nil, err
 	}
 
+	if len(f.switches)+len(f.turns) > 0 && !o.Preview && e.rehearses(f.Compose.Name, state) {
+		return nil, cannotRehearse("moving data between directories and volumes")
+	}
+
 	if !o.Preview {
 		if err := e.confirmDirectory(f, liveApps(state.Apps)); err != nil {
 			return nil, err

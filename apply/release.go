@@ -69,34 +69,63 @@ func (d *Deployment) releaseRequests(trigger app.DeployTrigger) map[string]*app.
 // startsNewVersion reports whether a step creates an app or replaces its containers.
 func startsNewVersion(s Step) bool { return s.Action == Create || s.recreates() }
 
-// beginRelease tells the brain what d is about to change. Unless it fails, the caller must call end.
+// beginRelease tells the brain what d is about to change, and rehearses that if required. Unless it fails, the caller must call end.
 func (e *Engine) beginRelease(ctx context.Context, d *Deployment, trigger app.DeployTrigger) (*release, error) {
 	r := &release{Engine: e, stopLease: func() {}}
-	if d.options.Preview || d.options.DepsOnly { // 'compose run' isn't a deploy
+	if d.options.Preview || d.isRehearsal || d.options.DepsOnly { // 'compose run' isn't a deploy
 		return r, nil
 	}
 
 	d.releaseKey = cmp.Or(d.releaseKey, rand.Text())
 	requests := d.releaseRequests(trigger)
+	var rehearsed []app.Deploy
 	for _, project := range slices.Sorted(maps.Keys(requests)) {
-		made, err := e.Brain.BeginRelease(ctx, *requests[project])
+		request := *requests[project]
+		needsRehearsal := e.needsRehearsal(d, project)
+		if needsRehearsal {
+			request.Data = nil             // the snapshots must be from afterwards
+			if len(request.Changed) == 0 { // the fork needs the number of a release
+				request.Changed = request.Apps
+			}
+		} else if e.Rehearse != nil && *e.Rehearse {
+			e.Progress.Info("There is no rehearsal, because %s is new, is a fork, or gets no new version.", project)
+		}
+
+		made, err := e.Brain.BeginRelease(ctx, request)
 		if err != nil && !e.lacksReleases(ctx, err) {
 			return nil, r.end(ctx, app.ReleaseFailed, fmt.Errorf("begin a release of %s: %w", project, err))
 		}
 		if made.Trigger.IsLocal() { // the brain ends its own deploys
 			r.ids = append(r.ids, made.ID)
 		}
+		if needsRehearsal {
+			rehearsed = append(rehearsed, app.Deploy{Project: project, Number: made.Number})
+		}
 	}
 
+	r.keepLease(ctx)
+	for _, made := range rehearsed {
+		err := e.rehearseRelease(ctx, d, made, trigger == app.TriggerUp)
+		if err == nil {
+			_, err = e.Brain.BeginRelease(ctx, *requests[made.Project])
+		}
+		if err != nil {
+			return nil, r.end(ctx, r.progressAfter(ctx, err), err)
+		}
+	}
+	return r, nil
+}
+
+// keepLease tells the brain that the client is alive, until r.stopLease is called.
+func (r *release) keepLease(ctx context.Context) {
 	ctx, r.stopLease = context.WithCancel(ctx)
 	for _, id := range r.ids {
 		go func() {
 			for backoff.Sleep(ctx, app.ReleaseLease/6) {
-				_ = e.Brain.ReportRelease(ctx, id, app.ReleaseReport{Progress: app.ReleaseWorking}) // end notices a lost lease
+				_ = r.Brain.ReportRelease(ctx, id, app.ReleaseReport{Progress: app.ReleaseWorking}) // end notices a lost lease
 			}
 		}()
 	}
-	return r, nil
 }
 
 // lacksReleases reports whether a request was refused because the brain is too old to make releases.

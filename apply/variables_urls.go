@@ -41,7 +41,7 @@ func (v *loadedVariables) loadWithURLs(files []compose.File) (compose.Project, e
 
 // withURLs returns a copy of the provided variables of a project, with the URLs of new services and of the routes in the files.
 func withURLs(known map[string]string, project string, files compose.Project) map[string]string {
-	all := maps.Clone(known)
+	all := maps.Collect(maps.All(known))
 	p := projectWith(project, app.ProjectVariables{Provided: known})
 	for _, s := range files.Specs {
 		a := s.App

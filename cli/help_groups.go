@@ -58,7 +58,7 @@ var appOptions = []group{
 
 // applyOptions groups the options of apply.
 var applyOptions = []group{
-	{title: "Files", names: "file set prune reset skip-unsupported leave-data"},
+	{title: "Files", names: "file set prune reset rehearse skip-unsupported leave-data"},
 	{title: "Git repositories", names: "git branch path interval env env-file unset-env token-file ca ssh-key host-key"},
 	{title: "General options", names: "dry-run yes force no-wait timeout output project quiet help"},
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"strconv"
 	"strings"
 
 	"lattice/api"
@@ -14,6 +15,12 @@ import (
 // UploadDeploy deploys the tar stream that write makes, and returns when the brain has the files.
 func (c *Client) UploadDeploy(ctx context.Context, r api.DeployUpload, write func(io.Writer) error) (app.Deploy, error) {
 	e := api.UploadDeploy.With("name", r.Name).With("compose", r.Compose).With("reset", r.Reset)
+	if r.Rehearse != nil {
+		if err := c.RequireProtocol(ctx, app.Protocol6, "a rehearsal"); err != nil && *r.Rehearse { // an old brain would ignore it
+			return app.Deploy{}, err
+		}
+		e = e.With("rehearse", strconv.FormatBool(*r.Rehearse))
+	}
 	return upload(ctx, c, "deploying a directory", e, write)
 }
 

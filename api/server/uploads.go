@@ -22,6 +22,9 @@ type Uploads interface {
 
 func (s *server) uploadDeploy(c *gin.Context) (app.Deploy, error) {
 	r := api.DeployUpload{Name: c.Query("name"), Compose: boolQuery(c, "compose"), Reset: boolQuery(c, "reset")}
+	if c.Query("rehearse") != "" {
+		r.Rehearse = new(boolQuery(c, "rehearse"))
+	}
 	body := archiveOf(c)
 	return s.cfg.Uploads.Upload(c.Request.Context(), callerOf(c).Name, r, body)
 }

@@ -55,6 +55,36 @@ func isSkipped(d app.Data, skip []string) bool {
 	return slices.ContainsFunc(skip, func(name string) bool { return slices.Contains(names, name) })
 }
 
+// CheckSkipped returns an ErrInvalid if the fork p would get a directory that it should skip, as a part of another one.
+func CheckSkipped(p app.Project, apps []app.App, skip []string) error {
+	for _, a := range apps {
+		for _, d := range a.Data(0) {
+			i := slices.IndexFunc(p.Fork.Data, func(o app.ForkedData) bool { return o.From.Overlaps(d) && app.IsWithin(d.Path, o.From.Path) })
+			if i >= 0 && d.Kind != app.DataVolume && isSkipped(d, skip) && p.Fork.Source.HasData() {
+				return app.Invalid("forks can't skip %s, because it is in %s, which they copy: skip that as well, or scrub the data",
+					d, p.Fork.Data[i].From)
+			}
+		}
+	}
+	return nil
+}
+
+// EmptyDirectoryNotes warns of the directories of a Compose project that are empty in the fork p, although they may have code.
+func EmptyDirectoryNotes(p app.Project, parent []app.App) (notes []string) {
+	for _, d := range p.Fork.Data {
+		name := nameInProject(d.From)
+		if app.IsConversionName(d.From.Mount.ComposeName) {
+			name = d.From.Mount.CopyOf
+		}
+
+		isWritten := slices.ContainsFunc(parent, func(a app.App) bool { return slices.ContainsFunc(a.WrittenData(0), d.From.Overlaps) })
+		if p.Fork.Source.NoData && name != "" && isWritten && !d.File {
+			notes = append(notes, name+" is empty, because services can write to it: if it has their code, mount that with :ro, or fork with data")
+		}
+	}
+	return notes
+}
+
 // nameInProject returns a name such as ./data if d is in the directory of a Compose project, and otherwise "".
 func nameInProject(d app.Data) string {
 	if !d.Mount.IsGranted() {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strconv"
 
 	"github.com/spf13/cobra"
 
@@ -14,6 +15,16 @@ import (
 )
 
 const resetHelp = "undo the settings that were made by hand, except for the passwords and allow lists of routes"
+
+// rehearseFlag adds --rehearse, which leaves *choice nil unless it is given.
+func rehearseFlag(cmd *cobra.Command, choice **bool) {
+	const help = "try the deploy on a fork with the project's data first; --rehearse=false overrides the project's setting"
+	cmd.Flags().BoolFunc("rehearse", help, func(text string) error {
+		on, err := strconv.ParseBool(text)
+		*choice = &on
+		return err
+	})
+}
 
 func newApply(st *cmdutil.Streams) *cobra.Command {
 	a := applyCmd{st: st}
@@ -60,6 +71,7 @@ settings; those that you leave out are kept. 'repository' shows the state, and s
 	a.wait.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout)
 	cmd.Flags().BoolVar(&a.prune, "prune", false, "remove apps of the set that are no longer in any file")
 	cmd.Flags().BoolVar(&a.reset, "reset", false, resetHelp)
+	rehearseFlag(cmd, &a.rehearse)
 	cmd.Flags().BoolVar(&a.force, "force", false,
 		"don't ask before removing apps, changing a project that was applied from another directory, or uploading more than 100 MB of files")
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "show what would change and where instances would run, without doing it")
@@ -68,6 +80,9 @@ settings; those that you leave out are kept. 'repository' shows the state, and s
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := cmp.Or(git.check(cmd), a.wait.Check(cmd)); err != nil {
 			return err
+		}
+		if cmd.Flags().Changed("git") && a.rehearse != nil {
+			return cmdutil.UsageError(cmd, "--rehearse can't be used with --git: 'ltc fork settings PROJECT --rehearse' rehearses each commit")
 		}
 		if cmd.Flags().Changed("git") {
 			return a.applyGit(cmd, &git, dry)
@@ -108,7 +123,8 @@ type applyCmd struct {
 	force bool
 	out   *cmdutil.Format
 
-	engine *apply.Engine // set by prepare
+	rehearse *bool         // see apply.Engine
+	engine   *apply.Engine // set by prepare
 }
 
 // prepare loads the files and plans their deployment.
@@ -130,6 +146,7 @@ func (a *applyCmd) plan(ctx context.Context, files *apply.Files, o apply.Options
 	a.engine = newEngine(a.st, b, a.wait)
 	a.engine.Progress = reporter{cmdutil.Progress{Streams: a.st}, b, *a.out != cmdutil.AsTable}
 	a.engine.Force = a.force
+	a.engine.Rehearse = a.rehearse
 	if a.st.CanPrompt() {
 		a.engine.Ask = a.st.Confirm
 	}

@@ -29,6 +29,7 @@ type upCmd struct {
 
 	// Only for up:
 	detach      bool
+	rehearse    *bool
 	waitSeconds int
 	attachment  apply.Attachment
 	logs        logStyle
@@ -154,6 +155,7 @@ func (u *upCmd) registerStartFlags(cmd *cobra.Command) {
 	fl.BoolVar(&o.AwaitHealth, "wait", false, "like --detach, but return when they run, and are healthy if they have a check")
 	fl.IntVar(&u.waitSeconds, "wait-timeout", 0, "fail if that, or the wait for a dependency, takes more than `SECONDS`")
 	fl.BoolVar(&o.Reset, "reset", false, resetHelp)
+	rehearseFlag(cmd, &u.rehearse)
 	fl.BoolVarP(&o.Watch, "watch", "w", false, "also sync, restart or rebuild services when their files change, as 'watch' does")
 	fl.BoolVar(&o.NoStart, "no-start", false, "only create the containers")
 	fl.BoolVar(&o.NoDeps, "no-deps", false, "don't start the services that they depend on")
@@ -232,7 +234,7 @@ func (u *upCmd) prepare(cmd *cobra.Command, services []string) (*apply.Engine, *
 	if cmd.Name() == "up" && !cmd.Flags().Changed("remove-orphans") {
 		o.Prune = compose.IsTrue(files.Compose.Files.Env["COMPOSE_REMOVE_ORPHANS"])
 	}
-	a := applyCmd{st: u.st, force: u.yes, out: new(cmdutil.AsJSON)} // standard output belongs to the services
+	a := applyCmd{st: u.st, force: u.yes, rehearse: u.rehearse, out: new(cmdutil.AsJSON)} // standard output belongs to the services
 	d, err := a.plan(cmd.Context(), files, o)
 	return a.engine, d, err
 }

@@ -46,6 +46,7 @@ devices, use 'compose up' instead.`,
 	fl.StringVarP(&d.name, "app", "a", "", "the same as --name")
 	fl.Lookup("app").Hidden = true
 	fl.BoolVar(&d.reset, "reset", false, resetHelp)
+	rehearseFlag(cmd, &d.rehearse)
 	fl.BoolVar(&d.noWait, "no-wait", false, "return once the files are uploaded")
 	fl.BoolVar(&d.yes, "force", false, "don't ask before replacing apps that didn't come from this directory")
 	cmdutil.AdviseOnFlags(cmd, "image i", "'ltc create APP IMAGE' runs an image, and 'ltc update APP --image IMAGE' changes it")
@@ -68,6 +69,7 @@ type deployCmd struct {
 
 	name               string
 	reset, noWait, yes bool
+	rehearse           *bool
 }
 
 func (d *deployCmd) run(ctx context.Context, dir string) error {
@@ -76,7 +78,7 @@ func (d *deployCmd) run(ctx context.Context, dir string) error {
 		return err
 	}
 
-	upload := api.DeployUpload{Compose: apply.ComposeFilesIn(tree.Dir) != nil, Reset: d.reset}
+	upload := api.DeployUpload{Compose: apply.ComposeFilesIn(tree.Dir) != nil, Reset: d.reset, Rehearse: d.rehearse}
 	if upload.Name, err = d.chooseTarget(ctx, tree, upload.Compose); err != nil {
 		return err
 	}

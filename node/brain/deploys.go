@@ -11,6 +11,7 @@ import (
 
 	"lattice/api/server"
 	"lattice/app"
+	"lattice/apply"
 	"lattice/node/leader/deploys"
 )
 
@@ -21,6 +22,9 @@ func (l *leader) openDeploys() (err error) {
 		Term: l.store.Term(), Scheduler: l.sched, Registry: l.images.Registry, CheckApp: l.checkRestore, CheckSecret: l.checkSecretUsers,
 		Caller: l.directory.Caller, Users: l.directory.Users, Emit: l.journal.Emit, Log: l.log.With("part", "deploys"),
 		DomainURL: l.domainURL,
+		WithEngine: func(ctx context.Context, who app.Principal, use func(*apply.Engine) error) error {
+			return l.forks.WithEngine(ctx, who, use)
+		},
 	})
 	if err == nil {
 		l.images.KeepFor(l.deploys)

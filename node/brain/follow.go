@@ -2,10 +2,12 @@ package brain
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"lattice/app"
+	"lattice/apply"
 	"lattice/node/leader/deploys"
 	"lattice/node/leader/follow"
 )
@@ -14,18 +16,32 @@ import (
 func (l *leader) followTags(ctx context.Context) error {
 	f := follow.Follower{
 		Scheduler: l.sched, Images: l.images, Emit: l.journal.Emit, Log: l.log.With("part", "follow"),
-		Deploys: l.deploys.Deploys, Release: l.releaseUpdate, Rights: l.followRights,
+		Deploys: l.deploys.Deploys, Release: l.releaseUpdate, Rehearse: l.rehearseUpdate, Rights: l.followRights,
 	}
 	return f.Run(ctx)
 }
 
 // releaseUpdate is follow.Follower.Release.
 func (l *leader) releaseUpdate(ctx context.Context, a *app.App, v app.ImageVersion, apps []string, do func(context.Context) error) error {
-	who := app.PrincipalFromContext(ctx)
-	_, err := l.deploys.Change(ctx, deploys.Request{
-		Project: app.ProjectOf(a.Name), Name: a.ApplySet, User: who.Name, UserID: who.ID, Trigger: app.TriggerUpdate, Subject: v.String(),
-	}, apps, do)
+	_, err := l.deploys.Change(ctx, updateRequest(app.PrincipalFromContext(ctx), a, v), apps, do)
 	return err
+}
+
+func updateRequest(who app.Principal, a *app.App, v app.ImageVersion) deploys.Request {
+	return deploys.Request{
+		Project: app.ProjectOf(a.Name), Name: a.ApplySet, User: who.Name, UserID: who.ID, Trigger: app.TriggerUpdate, Subject: v.String(),
+	}
+}
+
+// rehearseUpdate is follow.Follower.Rehearse.
+func (l *leader) rehearseUpdate(ctx context.Context, a *app.App, v app.ImageVersion, images map[string]string) (works bool, err error) {
+	who := app.PrincipalFromContext(ctx)
+	err = l.forks.WithEngine(ctx, who, func(e *apply.Engine) error { return e.RehearseUpdate(ctx, app.ProjectOf(a.Name), images) })
+	if errors.Is(err, apply.ErrRehearsal) {
+		l.deploys.Fail(updateRequest(who, a, v), errors.New(apply.FailureText(err)))
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // followRights is follow.Follower.Rights.

@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"lattice/api"
 	"lattice/api/client"
 	"lattice/api/server"
 	"lattice/app"
@@ -89,6 +90,8 @@ func childMain() error {
 	c.http = &http.Client{Transport: transport}
 	c.progress = &progress{out: os.Stdout, brain: brain}
 	c.Engine = apply.Engine{Brain: brain, Progress: c.progress, Force: true, BeforePrune: c.commit}
+	c.Engine.Rehearse = c.job.Rehearse
+	c.Rehearsals = childRehearsals{&c}
 	c.checkout = filepath.Join(server.CheckoutDir, c.sourceName())
 	if err := c.run(ctx); err != nil && c.final.Load() {
 		c.Progress.Warn("%s", errorText(err, c.checkout))
@@ -125,18 +128,27 @@ func (c *child) tell(path string, v any) error {
 	if err != nil {
 		return err
 	}
+	_, err = c.ask(context.Background(), path, body)
+	return err
+}
 
-	resp, err := c.http.Post(brainURL+path, "application/json", bytes.NewReader(body))
+// ask returns the Runner's response to a message.
+func (c *child) ask(ctx context.Context, path string, body []byte) ([]byte, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, brainURL+path, bytes.NewReader(body))
 	if err != nil {
-		return err
+		return nil, err
+	}
+	resp, err := c.http.Do(req)
+	if err != nil {
+		return nil, err
 	}
 	defer resp.Body.Close()
 
 	text, _ := io.ReadAll(resp.Body)
 	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %w", bytes.TrimSpace(text), app.ErrUnavailable)
+		return nil, api.Errorf(app.ErrUnavailable, "%s", bytes.TrimSpace(text))
 	}
-	return nil
+	return text, nil
 }
 
 func (c *child) run(ctx context.Context) error {
@@ -154,7 +166,7 @@ func (c *child) run(ctx context.Context) error {
 		if c.Preview {
 			c.result.Steps = append(c.result.Steps, app.DeployStep{App: s.App, Action: string(s.Action), Image: s.Want.Image, Changes: s.Changes})
 		}
-		err = cmp.Or(err, c.rehearse(ctx, s))
+		err = cmp.Or(err, c.checkStep(ctx, s))
 	}
 	if err != nil || c.Preview {
 		return err
@@ -210,7 +222,7 @@ func (b *lastBytes) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (c *child) rehearse(ctx context.Context, s apply.Step) error {
+func (c *child) checkStep(ctx context.Context, s apply.Step) error {
 	if s.Want.Origin.AutoRemove { // the API must let hooks have that, but a new app could take over the volumes of a former one
 		return app.Invalid("%s would be removed with its volumes when it ends, and a deploy on the brain never deletes a volume: "+
 			"remove auto_remove from the file", s.App)

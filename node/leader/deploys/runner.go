@@ -73,6 +73,8 @@ type Request struct {
 	Prune bool // remove the apps of the set that are in no file, but not their volumes
 	Force bool // deploy the files even if that undoes a rollback
 	Reset bool // see apply.Options
+
+	Rehearse *bool // see apply.Engine
 }
 
 // Config configures a Runner. All fields are required.
@@ -92,6 +94,9 @@ type Config struct {
 	CheckSecret func(ctx context.Context, name string) error
 
 	DomainURL func() string // see provided.DomainURL
+
+	// WithEngine calls use with an engine that has the rights of who.
+	WithEngine func(ctx context.Context, who app.Principal, use func(*apply.Engine) error) error
 
 	Caller func(user string) (app.Principal, bool) // with the rights that the user has now
 	Users  func() []api.UserStatus
@@ -116,7 +121,7 @@ type Runner struct {
 
 	projects, open, planners ratelimit.Slots[string]
 	plans                    ratelimit.Slots[struct{}]
-	turns                    turns
+	turns, rehearsalTurns    turns
 
 	mu        sync.Mutex       // guards running, movedTags, builds, and additions to wg
 	running   map[string]*live // by ID, including queued deploys
@@ -368,7 +373,7 @@ func (r *Runner) awaitTurn(ctx context.Context, d app.Deploy, out *output) (rele
 	case <-ctx.Done():
 	}
 
-	if ctx.Err() == nil && hold(r.projects.Acquire(ctx, d.Project)) && hold(r.turns.acquire(ctx, app.UserOf(d.User))) {
+	if ctx.Err() == nil && hold(r.projects.Acquire(ctx, d.Project)) && hold(r.turnsFor(d).acquire(ctx, app.UserOf(d.User))) {
 		_, err := r.caller(d)
 		return release, err
 	}

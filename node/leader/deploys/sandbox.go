@@ -39,7 +39,7 @@ const (
 	cancelGrace = 15 * time.Second // for the child to cancel its build
 )
 
-// resultPath is the only path at the socket that isn't the API's. The body is a result.
+// resultPath is where the child reports at its socket. The body is a result.
 const resultPath = "/deploy/result"
 
 // A job is the order that the child reads from standard input. The child stops when that input is closed. The files
@@ -51,6 +51,7 @@ type job struct {
 	Again          *app.ReleaseSource // see Request.again
 	Prune, Preview bool
 	Reset          bool
+	Rehearse       *bool
 	Hold           hold
 }
 
@@ -89,8 +90,11 @@ func (r *Runner) runChild(ctx context.Context, d app.Deploy, req Request, out io
 		return result{}, fmt.Errorf("create the directory of the deploy: %w", err)
 	}
 
-	link := &childLink{api: r.api}
-	requests := server.WithInternalCaller(volumes.KeepingData(r.term), func() (app.Principal, error) { return r.callerFor(d, req.again) })
+	rehearsal := &rehearsalHost{runner: r, deploy: d, out: out}
+	link := &childLink{api: r.api, rehearsal: rehearsal}
+	requests := server.WithInternalCaller(volumes.KeepingData(r.term), func() (app.Principal, error) {
+		return rehearsal.admit(r.callerFor(d, req.again))
+	})
 	srv := &http.Server{
 		Handler: link, BaseContext: func(net.Listener) context.Context { return requests },
 		ReadHeaderTimeout: time.Minute, ErrorLog: slog.NewLogLogger(r.cfg.Log.Handler(), slog.LevelDebug),
@@ -116,7 +120,7 @@ func (r *Runner) runChild(ctx context.Context, d app.Deploy, req Request, out io
 
 	j := job{
 		Deploy: d, Path: req.Path, Variables: vars, Again: req.again,
-		Prune: req.Prune, Reset: req.Reset, Preview: preview, Hold: r.holdFor(d, req),
+		Prune: req.Prune, Reset: req.Reset, Rehearse: req.Rehearse, Preview: preview, Hold: r.holdFor(d, req),
 	}
 	err = runProcess(ctx, root, j, files, out)
 	cause := context.Cause(ctx)
@@ -256,7 +260,7 @@ func (b *firstBytes) Write(p []byte) (int, error) {
 
 // A childLink serves the socket of one child.
 type childLink struct {
-	api http.Handler
+	api, rehearsal http.Handler
 
 	mu     sync.RWMutex // held for reading during requests that change something, so that none ends after close
 	closed bool
@@ -264,6 +268,11 @@ type childLink struct {
 }
 
 func (l *childLink) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Path == openRehearsalPath || r.URL.Path == closeRehearsalPath {
+		l.rehearsal.ServeHTTP(w, r)
+		return
+	}
+
 	own := r.URL.Path == resultPath
 	if own {
 		l.mu.Lock()

@@ -41,6 +41,10 @@ type Follower struct {
 	// rollouts fails, all apps go back. The error is app.ErrConflict if the project is busy.
 	Release func(ctx context.Context, a *app.App, v app.ImageVersion, apps []string, change func(context.Context) error) error
 
+	// Rehearse tries the version v on a fork of a's project. images has it with its digest, by app. If it doesn't work, Rehearse records
+	// a failed release. The error says why it couldn't be tried.
+	Rehearse func(ctx context.Context, a *app.App, v app.ImageVersion, images map[string]string) (works bool, err error)
+
 	// Rights returns the current rights of the user who set up f, or an error if that user may not change the project's
 	// apps.
 	Rights func(f app.Follow, project string) (app.Principal, error)

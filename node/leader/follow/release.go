@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"lattice/app"
 	"lattice/internal/backoff"
@@ -107,6 +108,10 @@ func (p *project) release(ctx context.Context, all []update) (begun bool, err er
 		names = append(names, u.app.Name)
 	}
 
+	if err := p.rehearse(ctx, all); err != nil {
+		return false, err
+	}
+
 	first := all[0]
 	err = p.Release(app.WithPrincipal(ctx, first.rights), &first.app, first.found.ImageVersion, names, func(ctx context.Context) error {
 		for i, u := range all {
@@ -124,6 +129,35 @@ func (p *project) release(ctx context.Context, all []update) (begun bool, err er
 		return nil
 	})
 	return begun, err
+}
+
+// rehearse tries updates on a fork, if the project asks for that. A version that fails there is rejected like one that was rolled back.
+// The error is then app.ErrConflict, because the apps have changed.
+func (p *project) rehearse(ctx context.Context, all []update) error {
+	if !p.Scheduler.Project(p.name).Forks.Rehearse {
+		return nil
+	}
+
+	images := map[string]string{}
+	for _, u := range all {
+		images[u.app.Name] = app.App{Spec: u.spec}.PinnedImage()
+	}
+
+	first := all[0]
+	works, err := p.Rehearse(p.withRights(ctx, first.rights, first.app.Image), &first.app, first.found.ImageVersion, images)
+	if err != nil {
+		return errors.New(err.Error()) // after an ErrConflict, the next pass would fork again at once
+	}
+
+	for _, u := range all {
+		if works {
+			err = cmp.Or(err, p.Scheduler.CheckFollowed(u.app, u.spec))
+			continue
+		}
+		status := u.app.Following.AfterChange(&app.App{Spec: u.spec}, &u.app, true, time.Now().UTC())
+		err = cmp.Or(p.Scheduler.SetFollowStatus(u.app, status), err, app.ErrConflict)
+	}
+	return err
 }
 
 // start begins the rollout of an update.

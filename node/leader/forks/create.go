@@ -113,6 +113,10 @@ func (m *Manager) prepare(ctx context.Context, p app.Project) (o order, err erro
 	}
 
 	p.Fork.Data = fork.PlanData(p, o.apps, o.parent.Forks.Skip)
+	if err := fork.CheckSkipped(p, o.apps, o.parent.Forks.Skip); err != nil {
+		return o, err
+	}
+
 	apps, _ := o.derive()
 	_, err = fork.ForScrub(p, apps, o.scrubCommands())
 	if err := cmp.Or(fork.CheckAccess(app.PrincipalFromContext(ctx), o.parent, p.Fork.Data), err); err != nil {
@@ -336,7 +340,7 @@ func (m *Manager) finish(ctx context.Context, o order, apps []app.App) error {
 	notes := fork.AddressNotes(o.project, m.appsIn(name), m.publicHosts(o.parent.Name))
 	_, err = m.edit(name, func(p *app.Project) {
 		p.Fork.State = app.ForkStarting
-		p.Fork.Notes = slices.Concat(p.Fork.Notes, notes)
+		p.Fork.Notes = slices.Concat(p.Fork.Notes, notes, fork.EmptyDirectoryNotes(o.project, o.apps))
 	})
 	if err != nil {
 		return err

@@ -55,10 +55,20 @@ func (m *Manager) stop(ctx context.Context, name string) error {
 
 // withEngine calls use with a deploy engine that is an editor of the fork, and reaches the API in memory.
 func (m *Manager) withEngine(ctx context.Context, name string, use func(*apply.Engine) error) error {
-	ctx, cancel := context.WithCancel(context.WithValue(ctx, ownWorkKey{}, name))
+	return m.WithEngine(context.WithValue(ctx, ownWorkKey{}, name), app.ProjectPrincipal(name), use)
+}
+
+// WithEngine calls use with a deploy engine that has the rights of who. It waits for Serve.
+func (m *Manager) WithEngine(ctx context.Context, who app.Principal, use func(*apply.Engine) error) error {
+	select {
+	case <-m.serving:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
-	who := app.ProjectPrincipal(name)
 	who.Forks = m.cfg.Index
 	ln := pipeListener{ctx, cancel, make(chan net.Conn)}
 	srv := &http.Server{Handler: m.api, BaseContext: func(net.Listener) context.Context {

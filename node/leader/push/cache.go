@@ -30,9 +30,10 @@ func (s *Server) deployed(t target, projects []string) (last app.Deploy) {
 	for _, project := range projects {
 		all := s.cfg.Deploys.Deploys(project)
 		i := slices.IndexFunc(all, func(d app.Deploy) bool {
-			return d.Name == t.name && d.State == app.DeploySucceeded && d.Trigger.BringsSource()
+			isRenamed := d.Name == project && d.Repository == t.String() // see fork.SetName
+			return (d.Name == t.name || isRenamed) && d.State == app.DeploySucceeded && d.Trigger.BringsSource()
 		})
-		if i >= 0 && all[i].CreatedAt.After(last.CreatedAt) && s.cfg.HasApps(project, t.name) {
+		if i >= 0 && all[i].CreatedAt.After(last.CreatedAt) && s.cfg.HasApps(project, all[i].Name) {
 			last = all[i]
 		}
 	}

@@ -223,6 +223,7 @@ func (s *Server) deploy(ctx context.Context, c call, incoming incomingPush, hash
 
 	request := s.request(c, lastProject, deploys.IsCompose(strings.Split(string(files), "\x00")))
 	request.Reset = incoming.reset
+	request.Rehearse = incoming.rehearse
 	request.Commit, request.Subject = hash, commit.Subject
 	request.Tar = func(ctx context.Context, w io.Writer) error { return repo.Archive(ctx, hash, w) }
 	s.cfg.Emit(app.RequestEvent(c.User, "git push", fmt.Sprintf("of the commit %s to %s/%s", app.ShortCommit(hash), request.Project, c.name)))

@@ -17,17 +17,20 @@ import (
 	"lattice/internal/git"
 )
 
-// hook is the pre-receive hook. On descriptor 3, the hook sends the directory of the new objects, a word for the
+// hook is the pre-receive hook. On descriptor 3, the hook sends the directory of the new objects, a line with the
 // push options, the hook's input and an empty line. On 4, the hook gets lines for the user, which begin
 // with >, and then "ok" if the push is accepted.
 const hook = `#!/bin/sh
 {
 	echo "$GIT_QUARANTINE_PATH"
-	case "${GIT_PUSH_OPTION_COUNT:-0} $GIT_PUSH_OPTION_0" in
-		'0 ') echo none ;;
-		'1 reset') echo reset ;;
-		*) echo unknown ;;
-	esac
+	[ "${GIT_PUSH_OPTION_COUNT:-0}" -le 2 ] || printf 'unknown '
+	for option in "$GIT_PUSH_OPTION_0" "$GIT_PUSH_OPTION_1"; do
+		case "$option" in
+			'' | reset | rehearse | rehearse=false) printf '%s ' "$option" ;;
+			*) printf 'unknown ' ;;
+		esac
+	done
+	echo
 	cat
 	echo
 } >&3
@@ -56,6 +59,8 @@ type incomingPush struct {
 	repo    git.Repo // with the new objects
 	updates []string // a line OLD NEW REF for each branch and tag
 	reset   bool     // it has the option reset
+
+	rehearse *bool // from the option rehearse or rehearse=false; nil without either
 }
 
 // A judge decides on a push: an error refuses it. The user sees out, and the error.
@@ -119,14 +124,22 @@ func readHook(repo git.Repo, from io.ReadCloser) (incomingPush, error) {
 		repo.Env = []string{"GIT_ALTERNATE_OBJECT_DIRECTORIES=objects/" + path.Base(lines.Text())}
 	}
 
-	lines.Scan() // the word for the options; if the input ends here, the loop below reports that
+	lines.Scan() // the options; if the input ends here, the loop below reports that
 
 	var refusal error // only returned at the end, or the hook would die of a closed pipe
-	if lines.Text() == "unknown" {
-		refusal = errors.New("unknown push option: the only one is '-o reset', which undoes the settings that were made by hand")
+	p := incomingPush{repo: repo}
+	for option := range strings.FieldsSeq(lines.Text()) {
+		switch option {
+		case "reset":
+			p.reset = true
+		case "rehearse", "rehearse=false":
+			p.rehearse = new(option == "rehearse")
+		default:
+			refusal = errors.New("unknown push option: '-o reset' undoes the settings that were made by hand, " +
+				"and '-o rehearse' or '-o rehearse=false' says whether to try the deploy on a fork first")
+		}
 	}
 
-	p := incomingPush{repo: repo, reset: lines.Text() == "reset"}
 	for lines.Scan() {
 		if lines.Text() == "" {
 			return p, refusal

@@ -20,6 +20,7 @@ func (s *Server) Upload(ctx context.Context, user string, r api.DeployUpload, fi
 	from, to := io.Pipe()
 	request := s.request(c, s.deployed(c.target, c.allowed).Project, r.Compose)
 	request.Reset = r.Reset
+	request.Rehearse = r.Rehearse
 	request.Subject = "uploaded by ltc deploy"
 	request.Tar = func(ctx context.Context, w io.Writer) error {
 		defer context.AfterFunc(ctx, func() { from.CloseWithError(ctx.Err()) })()
