@@ -327,7 +327,7 @@ test-gitea: $(GIT_SERVER)
 ifeq ($(GIT_SERVER),)
 	@echo "=== SKIPPED: the test of deploys from a real Gitea. It needs micromamba, which installs Gitea from conda-forge."
 else
-	@$(call timed,deploys from a real Gitea,LATTICE_TEST_GITEA=$(GITEA) $(GO_TEST) -timeout 5m -run '^TestGitea$$' ./test/clustertest)
+	@$(call timed,deploys from a real Gitea,LATTICE_TEST_GITEA=$(GITEA) $(GO_TEST) -timeout 5m -run '^TestGitea' ./test/clustertest)
 endif
 
 .PHONY: test-bundle

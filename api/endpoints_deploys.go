@@ -31,6 +31,9 @@ var (
 			param[bool](InQuery, "compose", "The files are a Compose project, which gets a project of its own unless `name` has one."),
 			param[bool](InQuery, "rehearse", "Try the deploy on a fork first. The default is the project's setting."),
 			param[bool](InQuery, "reset", "Undo the settings that were made by hand."),
+			param[string](InQuery, "branch", "Refuse the deploy unless the project is the preview of this branch."),
+			param[[]string](InQuery, "image", "APP=IMAGE: give an app of a preview this image instead of the one in the files."),
+			param[bool](InQuery, "no_files", "Ignore the files, and only change the images of a preview's apps."),
 		},
 	})
 	PlanDeploy = declare[app.DeployRequest, app.DeployPlan]("logs.planDeploy", "POST /deploys/plan", Operation{

@@ -17,4 +17,9 @@ type DeployUpload struct {
 	Reset   bool   // undo the settings that were made by hand
 
 	Rehearse *bool // try the deploy on a fork first; nil: as the project's settings say
+
+	// For a preview:
+	Branch  string            // the deploy is refused unless the project is the preview of this branch
+	Images  map[string]string // by service, or app without its project; they replace those in the files
+	NoFiles bool              // only change the images of the apps that exist
 }

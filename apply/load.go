@@ -106,6 +106,7 @@ type Files struct {
 	leftOut     []string     // what a fork doesn't get, besides the settings of its apps
 
 	stored       app.ReleaseSource // see Deployment.Source
+	keepsSource  bool              // there are no files, and the release keeps the previous source
 	edition      string            // the app.Declared.Edition of the apps that these files change
 	variables    []loadedVariables // one for each Compose project
 	variablesErr error             // of Source.Variables

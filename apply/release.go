@@ -58,7 +58,7 @@ func (d *Deployment) releaseRequests(trigger app.DeployTrigger) map[string]*app.
 		}
 	}
 
-	if len(all) == 1 { // no project may get the files of another
+	if len(all) == 1 && !d.files.keepsSource { // no project may get the files of another
 		for _, r := range all {
 			r.Source = new(d.Source())
 		}

@@ -184,7 +184,7 @@ func TestQuiet(t *testing.T) {
 		firewall-rules image-build image-push import-droplet install launch-droplet login logout logs project-remove project-show
 		project-start project-stop project-use registry-login release remove-droplet repository ssh ssh-key-add ssh-key-remove sync
 		target-add target-remove target-use test tunnel uninstall up user-invite user-passwd visualize volume-import
-		volume-backups-passphrase volume-backups-check volume-backups-status catalog service-dump service-import service-prune
+		volume-backups-passphrase volume-backups-check volume-backups-drill volume-backups-status catalog service-dump service-import service-prune
 		service-rollback service-shell service-show service-templates service-tunnel service-upgrade`)
 
 	var missing func(cmd *cobra.Command)

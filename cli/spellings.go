@@ -132,6 +132,7 @@ var otherSpellings = []spelling{
 	{"whoami", "user whoami"},
 	{"logout", "user logout"},
 	{"project fork|forks", "fork"},
+	{"preview|previews", "fork preview"},
 	{"fork …", "fork add"},
 }
 

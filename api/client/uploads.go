@@ -21,6 +21,13 @@ func (c *Client) UploadDeploy(ctx context.Context, r api.DeployUpload, write fun
 		}
 		e = e.With("rehearse", strconv.FormatBool(*r.Rehearse))
 	}
+	if r.Branch != "" {
+		var images []string
+		for name, image := range r.Images {
+			images = append(images, name+"="+image)
+		}
+		e = e.With("branch", r.Branch).With("image", images).With("no_files", r.NoFiles)
+	}
 	return upload(ctx, c, "deploying a directory", e, write)
 }
 

@@ -169,6 +169,9 @@ func (s *server) showBackupStatus(c *gin.Context) (app.BackupStatus, error) {
 	st := s.cfg.Backups.Status()
 	st.Plans = nonNil(st.Plans)
 	st.Repositories = nonNil(st.Repositories)
+	if s.cfg.Drills != nil {
+		st.Drills = s.cfg.Drills.List(callerOf(c))
+	}
 	if !callerOf(c).IsAdmin() {
 		st.Location = ""
 	}

@@ -173,6 +173,10 @@ func (s *server) routes() []route {
 		inOut(api.RefreshFork, s.refreshFork),
 		noBodies(api.RemoveFork, s.removeFork),
 		inOut(api.ChangeForkSettings, s.changeForkSettings),
+		outOnly(api.ListPreviews, s.listPreviews),
+		inOut(api.ProvidePreview, s.providePreview),
+		inOnly(api.PlanDrill, s.planDrill),
+		longRunning(api.RunDrill, s.runDrill),
 
 		outOnly(api.ListCatalogs, s.listCatalogs),
 		inOut(api.AddCatalog, s.addCatalog),

@@ -59,6 +59,8 @@ type Config struct {
 	Repositories Repositories
 	Catalogs     Catalogs
 	Forks        Forks
+	Previews     Previews
+	Drills       Drills
 	ForkIndex    *app.ForkIndex
 
 	Volumes  Volumes

@@ -5,6 +5,7 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/gin-gonic/gin"
@@ -25,6 +26,15 @@ func (s *server) uploadDeploy(c *gin.Context) (app.Deploy, error) {
 	if c.Query("rehearse") != "" {
 		r.Rehearse = new(boolQuery(c, "rehearse"))
 	}
+
+	r.Branch = c.Query("branch")
+	r.NoFiles = boolQuery(c, "no_files")
+	r.Images = map[string]string{}
+	for _, pair := range c.QueryArray("image") {
+		name, image, _ := strings.Cut(pair, "=")
+		r.Images[name] = image
+	}
+
 	body := archiveOf(c)
 	return s.cfg.Uploads.Upload(c.Request.Context(), callerOf(c).Name, r, body)
 }

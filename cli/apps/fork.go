@@ -31,6 +31,7 @@ and has no outgoing connections until you allow some. 'fork PARENT FORK' is shor
 			None: "No forks. Create one: " + st.Program + " fork add PARENT FORK",
 		})
 	cmd.AddCommand(newForkAdd(st), list, newForkShow(st), newForkUpdate(st), newForkRefresh(st), newForkRemove(st), newForkSettings(st))
+	cmd.AddCommand(newPreview(st))
 	return cmd
 }
 

@@ -184,7 +184,7 @@ func newVolumesBackups(st *cmdutil.Streams) *cobra.Command {
 		Args:    cmdutil.RangeArgs(1, -1, "at least one BACKUP"),
 		Example: st.Program + " volume backups remove db.data.0.20261224t033000000z"}
 	remove.RunE = cmdutil.RemoveEach(st, "backups", (*client.Client).RemoveVolumeBackup, "%s deleted.")
-	cmd.AddCommand(remove, newBackupsPassphrase(st), newBackupsLocation(st), newBackupsStatus(st), newBackupsCheck(st))
+	cmd.AddCommand(remove, newBackupsPassphrase(st), newBackupsLocation(st), newBackupsStatus(st), newBackupsCheck(st), newBackupsDrill(st))
 
 	return cmdutil.ListCommand(st, cmd, cmdutil.List[app.VolumeBackup]{
 		Items: "backups", Fetch: (*client.Client).VolumeBackups, Name: func(b app.VolumeBackup) string { return b.Name },
@@ -388,6 +388,10 @@ func newBackupsStatus(st *cmdutil.Streams) *cobra.Command {
 		}
 		none := "No plans. Make one: " + st.Program + " volume backup --cluster --every @daily --keep 7"
 		err = cmdutil.PrintList(st, *out, status.Plans, planSubject, plansTable, none)
+		if len(status.Drills) > 0 && !st.Quiet {
+			fmt.Fprintln(st.Out)
+			drillsTable(status.Drills).Write(st.Out)
+		}
 		if err != nil || st.Quiet || len(status.Repositories) == 0 {
 			return err
 		}

@@ -25,6 +25,9 @@ import (
 // maxRefBytes limits the list of a repository's references.
 const maxRefBytes = 64 << 20
 
+// maxListBytes limits the names and commits that List returns, to about 15,000 branches.
+const maxListBytes = 1 << 20
+
 // Errors that a caller may want to give advice for.
 var (
 	ErrRefused  = errors.New("the server refused access") // also if the repository doesn't exist; servers don't tell the two apart
@@ -71,7 +74,27 @@ func (r Remote) Head(ctx context.Context, branch string) (Head, error) {
 
 // Fetch is like Head, but also writes a packfile with the commit and its files, without history, to pack. The writer
 // must limit the size.
-func (r Remote) Fetch(ctx context.Context, branch string, pack io.Writer) (h Head, err error) {
+func (r Remote) Fetch(ctx context.Context, branch string, pack io.Writer) (Head, error) {
+	return r.fetch(ctx, branch, pack, func(string, string) {})
+}
+
+// List is like Head, but also returns the newest commits of all branches by name. These are nil if there are too many.
+func (r Remote) List(ctx context.Context, branch string) (Head, map[string]string, error) {
+	all := map[string]string{}
+	size := 0
+	h, err := r.fetch(ctx, branch, nil, func(name, commit string) {
+		size += len(name) + len(commit)
+		if size <= maxListBytes {
+			all[strings.Clone(name)] = strings.Clone(commit) // without the rest of the line
+		}
+	})
+	if err != nil || size > maxListBytes {
+		return h, nil, err
+	}
+	return h, all, nil
+}
+
+func (r Remote) fetch(ctx context.Context, branch string, pack io.Writer, eachBranch func(name, commit string)) (h Head, err error) {
 	open := r.openHTTPS
 	if r.SSH {
 		open = r.openSSH
@@ -89,7 +112,7 @@ func (r Remote) Fetch(ctx context.Context, branch string, pack io.Writer) (h Hea
 		return h, err
 	}
 
-	h, offers, err := readRefs(io.LimitReader(s.refs, maxRefBytes), branch)
+	h, offers, err := readRefs(io.LimitReader(s.refs, maxRefBytes), branch, eachBranch)
 	h.HostKey = s.hostKey
 	if err == nil && pack != nil {
 		err = download(s, h.Commit, offers, pack)
@@ -119,7 +142,7 @@ func (r Remote) withoutToken(text string) string {
 }
 
 // readRefs finds a branch in the references that a server advertises, and returns the server's capabilities.
-func readRefs(r io.Reader, branch string) (h Head, offers []string, err error) {
+func readRefs(r io.Reader, branch string, eachBranch func(name, commit string)) (h Head, offers []string, err error) {
 	var others []string
 	for buf := newBuffer(); ; {
 		line, err := readPacket(r, buf)
@@ -140,7 +163,12 @@ func readRefs(r io.Reader, branch string) (h Head, offers []string, err error) {
 			}
 		}
 
-		switch id, name, ok := strings.Cut(ref, " refs/heads/"); {
+		id, name, ok := strings.Cut(ref, " refs/heads/")
+		if ok && isCommit(id) {
+			eachBranch(name, id)
+		}
+
+		switch {
 		case ok && name == branch:
 			h = Head{Branch: branch, Commit: id}
 		case ok && len(others) < 5:
@@ -157,12 +185,14 @@ func readRefs(r io.Reader, branch string) (h Head, offers []string, err error) {
 		return h, nil, fmt.Errorf("%w: the repository has no default branch, but has %s", ErrNoBranch, strings.Join(others, ", "))
 	case h.Branch == "":
 		return h, nil, fmt.Errorf("%w: the repository doesn't have %s, but has %s", ErrNoBranch, excerpt(branch), strings.Join(others, ", "))
-	case len(h.Commit) != 40 || strings.Trim(h.Commit, "0123456789abcdef") != "":
+	case !isCommit(h.Commit):
 		return Head{}, nil, errProtocol
 	}
 
 	return h, offers, nil
 }
+
+func isCommit(id string) bool { return len(id) == 40 && strings.Trim(id, "0123456789abcdef") == "" }
 
 // download asks for a commit without its parents, and copies the pack.
 func download(s *session, commit string, offers []string, pack io.Writer) error {

@@ -112,7 +112,7 @@ func FuzzAnswers(f *testing.F) {
 	f.Add(packet("ERR \x1b[2J"))
 
 	f.Fuzz(func(t *testing.T, answer string) {
-		h, _, err := readRefs(strings.NewReader(answer), "")
+		h, _, err := readRefs(strings.NewReader(answer), "", func(string, string) {})
 		if err == nil && (len(h.Commit) != 40 || h.Commit[0] == '-') {
 			t.Errorf("got %+v", h)
 		}

@@ -30,9 +30,11 @@ import (
 	"lattice/node/leader/alerts"
 	"lattice/node/leader/catalogs"
 	"lattice/node/leader/deploys"
+	"lattice/node/leader/drills"
 	"lattice/node/leader/forks"
 	"lattice/node/leader/images"
 	"lattice/node/leader/owners"
+	"lattice/node/leader/previews"
 	"lattice/node/leader/push"
 	"lattice/node/leader/repositories"
 	"lattice/node/leader/services"
@@ -98,6 +100,8 @@ type leader struct {
 	owners       *owners.Keeper
 	services     *services.Manager
 	forks        *forks.Manager
+	previews     *previews.Set
+	drills       *drills.Set
 
 	cloudFoundry atomic.Pointer[cloudfoundry.Server] // nil: off, or not started yet
 
@@ -194,7 +198,6 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 		return nil, err
 	}
 
-	l.pushes = l.newPushes()
 	if err := l.openAlerts(); err != nil {
 		return nil, err
 	}
@@ -214,6 +217,11 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 		return nil, err
 	}
 
+	if err := errors.Join(l.openPreviews(), l.openDrills()); err != nil {
+		return nil, err
+	}
+
+	l.pushes = l.newPushes()
 	l.owners = l.newOwners()
 	l.owners.Sweep(l.store.Term())
 	return l, nil
@@ -244,6 +252,7 @@ func (l *leader) addParts(g *run.Group) {
 	g.Add("followed tags", l.followTags)
 	g.Add("logins", l.images.PruneLogins)
 	g.Add("repositories", l.repositories.Run) // stops after the API, so that its deploys are interrupted and not cancelled
+	g.Add("previews", l.previews.Run)         // likewise
 	g.Add("api", l.serveAPI)
 	g.Add("announcement", l.announceTerm)
 	g.Add("sessions", l.broker.Run)
@@ -253,6 +262,7 @@ func (l *leader) addParts(g *run.Group) {
 	}
 
 	g.Add("routers", l.trackRouters)
+	g.Add("restore drills", l.drills.Run) // stops before the parts that it needs, or that would count as a failure
 	g.Add("alerts", l.alerts.Run)
 	g.Add("owners", l.owners.Run)
 }
@@ -351,7 +361,7 @@ func (l *leader) serveAPI(ctx context.Context) error {
 		Events: l.journal, Routes: routesAPI{l}, CellRouters: routersAPI{l}, Doctor: doctorAPI{l}, Log: log, Done: streams,
 		Brains: brainsAPI{l}, Users: usersAPI{l.directory, l}, Logins: l.logins, MetricsHistory: l.history, Web: web.Handler(),
 		Deploys: l.deploys, VolumeFailovers: l.sched.Volumes(), Backups: l.backups, Uploads: l.pushes, Settings: settingsAPI{l},
-		Forks: l.forks, ForkIndex: l.directory.Forks,
+		Forks: l.forks, ForkIndex: l.directory.Forks, Previews: l.previews, Drills: l.drills,
 	}))
 	defer l.serveDeploys(ctx, handler)()
 

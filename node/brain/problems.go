@@ -34,6 +34,7 @@ func (l *leader) nodeProblems() []app.Problem {
 	now := time.Now()
 	all := slices.Concat(l.failures.Problems(now), l.ingress.Problems(), l.dns01Problems(), l.sched.CellProblems(), l.backups.Problems())
 	all = append(all, l.followProblems(now)...)
+	all = append(all, l.drills.Problems()...)
 	all = append(all, l.alerts.Problems()...)
 	all = append(all, l.repositories.Problems(now)...)
 	brains, _ := l.quorum.Brains()

@@ -240,6 +240,7 @@ func (a *apiTour) volumes() {
 	a.do(`POST /volume-backups {"project": "shop"}`)
 	a.do(`PUT /backup-plans {"project": "shop", "plan": {"cron": "@yearly", "keep_daily": 7}}`)
 	a.do(`POST /backup-checks {"project": "shop"}`)
+	a.previewsAndDrills()
 	a.do(`GET /backup-status`)
 	a.as(a.admin, http.StatusConflict, `GET `+volume+`/failover`)
 	a.do(`POST ` + volume + `/move {"cell": "b"}`)

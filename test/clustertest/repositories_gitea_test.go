@@ -101,7 +101,7 @@ func (g *gitea) call(method, path, body string) (answer giteaAnswer) {
 	defer resp.Body.Close()
 
 	text := must(io.ReadAll(resp.Body))(g.t)
-	if err := json.Unmarshal(text, &answer); err != nil || resp.StatusCode >= 300 {
+	if err := json.Unmarshal(text, &answer); (err != nil && len(text) > 0) || resp.StatusCode >= 300 {
 		g.t.Fatalf("%s %s: got %d %s", method, path, resp.StatusCode, text)
 	}
 	return answer

@@ -61,6 +61,7 @@ admin editor viewer shop-editor shop-viewer:
 	GET /volume-settings
 	GET /volume-backups
 	GET /backup-status
+	GET /projects/:name/previews
 	GET /logs
 	GET /variables
 	GET /secrets
@@ -124,6 +125,9 @@ admin editor shop-editor:
 	POST /volume-backups
 	PUT /backup-plans
 	POST /backup-checks
+	PUT /projects/:name/drill
+	POST /projects/:name/drill
+	PUT /projects/:name/previews
 	GET /ssh-keys
 	POST /ssh-keys
 	DELETE /ssh-keys/:name

@@ -259,6 +259,14 @@ func (c *child) prepare(ctx context.Context) (*apply.Deployment, error) {
 	}
 
 	d := c.Deploy
+	images, err := c.PinImages(ctx, d.Project, c.Images)
+	if err != nil {
+		return nil, err
+	}
+	if c.NoFiles {
+		return c.PrepareGivenImages(ctx, d.Project, images)
+	}
+
 	options := c.Variables.Env() // they choose the files
 	maps.DeleteFunc(options, func(name, _ string) bool { return !compose.IsOption(name) })
 	dir := filepath.Join(c.checkout, c.Path)
@@ -281,6 +289,9 @@ func (c *child) prepare(ctx context.Context) (*apply.Deployment, error) {
 		src.Paths = apply.AppFilesIn(dir)
 		if src.Paths != nil {
 			break
+		}
+		if len(images) > 0 {
+			return c.PrepareSourceImage(ctx, app.JoinName(c.sourceName(), d.Project), images, c.environment(d.Commit))
 		}
 		if noDockerfile != nil && !apply.NeedsBuildpacks(dir) {
 			return nil, app.Invalid("there is nothing to deploy: add a compose.yaml, a lattice.yaml or a Dockerfile, " +
@@ -319,7 +330,7 @@ func (c *child) prepare(ctx context.Context) (*apply.Deployment, error) {
 		return nil, err
 	}
 
-	if err := c.checkHold(files.Inputs()); err != nil {
+	if err := cmp.Or(files.UseImages(images), c.checkHold(files.Inputs())); err != nil {
 		return nil, err
 	}
 	for _, note := range files.Notes {

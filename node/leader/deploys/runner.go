@@ -60,6 +60,11 @@ type Request struct {
 
 	Repository, Commit, Subject string // see app.Deploy
 
+	// For a preview:
+	Branch  string // the deploy is refused unless Project is the preview of this branch
+	Images  apply.GivenImages
+	NoFiles bool // only change the images of the apps that exist
+
 	Warnings []string // about the files, for the output
 
 	// Tar writes the files as a tar stream. Tar is called when the deploy's turn comes, and must return soon after ctx
@@ -120,7 +125,7 @@ type Runner struct {
 	endTerm  context.CancelCauseFunc
 
 	projects, open, planners ratelimit.Slots[string]
-	plans                    ratelimit.Slots[struct{}]
+	plans, previewTurns      ratelimit.Slots[struct{}]
 	turns, rehearsalTurns    turns
 
 	mu        sync.Mutex       // guards running, movedTags, builds, and additions to wg
@@ -157,6 +162,7 @@ func Open(cfg Config) (*Runner, error) {
 	r.projects.PerKey = 1
 	r.open.PerKey = maxOpenPerUser
 	r.planners.PerKey = 1
+	r.previewTurns.PerKey = maxRunningPreviews
 	r.plans.PerKey = maxPlans
 	r.term, r.endTerm = context.WithCancelCause(context.Background())
 	context.AfterFunc(cfg.Term, func() { r.endTerm(errInterrupted) })
@@ -299,7 +305,7 @@ func (r *Runner) Start(req Request) (d app.Deploy, ended <-chan struct{}, err er
 // start records a deploy, and runs it in the background.
 func (r *Runner) start(req Request) (app.Deploy, *live, error) {
 	d, err := r.describe(req)
-	if err != nil {
+	if err := cmp.Or(err, r.checkBranch(req)); err != nil {
 		return d, nil, err
 	}
 
@@ -316,7 +322,7 @@ func (r *Runner) deploy(ctx context.Context, req Request, l *live) {
 	release, err := r.awaitTurn(ctx, d, &l.output)
 	l.turn = release
 	defer l.endTurn()
-	if err == nil {
+	if err = cmp.Or(err, r.checkBranch(req)); err == nil {
 		req.again, err = r.sourceFor(d)
 	}
 	if err != nil {
@@ -339,6 +345,7 @@ func (r *Runner) deploy(ctx context.Context, req Request, l *live) {
 
 	res, err := r.runChild(ctx, d, req, &l.output, false)
 	if err == nil && res.Error != "" {
+		res.Error += r.previewAdvice(d.Project)
 		err = &childError{res}
 	}
 
@@ -373,7 +380,7 @@ func (r *Runner) awaitTurn(ctx context.Context, d app.Deploy, out *output) (rele
 	case <-ctx.Done():
 	}
 
-	if ctx.Err() == nil && hold(r.projects.Acquire(ctx, d.Project)) && hold(r.turnsFor(d).acquire(ctx, app.UserOf(d.User))) {
+	if ctx.Err() == nil && hold(r.projects.Acquire(ctx, d.Project)) && hold(r.acquireTurn(ctx, d)) {
 		_, err := r.caller(d)
 		return release, err
 	}

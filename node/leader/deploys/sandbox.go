@@ -47,6 +47,8 @@ const resultPath = "/deploy/result"
 type job struct {
 	Deploy         app.Deploy
 	Path           string
+	Images         map[string]string // see Request
+	NoFiles        bool
 	Variables      app.ProjectVariables
 	Again          *app.ReleaseSource // see Request.again
 	Prune, Preview bool
@@ -119,7 +121,7 @@ func (r *Runner) runChild(ctx context.Context, d app.Deploy, req Request, out io
 	})
 
 	j := job{
-		Deploy: d, Path: req.Path, Variables: vars, Again: req.again,
+		Deploy: d, Path: req.Path, Variables: vars, Again: req.again, Images: req.Images, NoFiles: req.NoFiles,
 		Prune: req.Prune, Reset: req.Reset, Rehearse: req.Rehearse, Preview: preview, Hold: r.holdFor(d, req),
 	}
 	err = runProcess(ctx, root, j, files, out)

@@ -29,6 +29,9 @@ func (r *Runner) Begin(ctx context.Context, req app.ReleaseRequest) (app.Deploy,
 		rec.Planned = req.Changed
 		rec.Members = req.Apps
 		rec.SourceDigest = digestOf(req.Source)
+		if req.Source == nil && who.Deploy != nil { // it only changes images
+			rec.SourceDigest = ""
+		}
 	}
 
 	switch d, l, isLive := r.find(id); {

@@ -49,6 +49,9 @@ func (m *Manager) Create(ctx context.Context, parent string, r app.ForkRequest) 
 	defer m.requests.Unlock()
 
 	apps, _ := o.derive()
+	if err := fork.CheckNewPreview(o.project, m.parentOf(o.project), m.cfg.Scheduler.Forks()); err != nil {
+		return app.ForkStatus{}, err
+	}
 	if err := m.cfg.Scheduler.AddFork(o.project, apps); err != nil {
 		return app.ForkStatus{}, err
 	}
@@ -68,8 +71,8 @@ func validate(r app.ForkRequest) error {
 	if !slices.Contains(purposes, r.Purpose) {
 		return app.Invalid("unknown purpose %.50q of a fork: use fork, preview, rehearsal or drill", r.Purpose)
 	}
-	if (r.Branch != "") != (r.Purpose == app.ForkPreview) || len(r.Branch) > app.MaxHostBytes {
-		return app.Invalid("only previews have a branch, and they need one of at most %d characters", app.MaxHostBytes)
+	if (r.Branch != "") != (r.Purpose == app.ForkPreview) || (r.Branch != "" && !app.IsBranchName(r.Branch)) {
+		return app.Invalid("only previews have a branch, and they need one with a valid name")
 	}
 	return cmp.Or(r.Source.Validate(), r.ForkChange.Validate())
 }

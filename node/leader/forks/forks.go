@@ -58,6 +58,9 @@ type Config struct {
 	CheckUnused func(ctx context.Context, parent, name string) error
 	Purge       func(project string) error // deletes such things when a fork is removed
 
+	// CheckPreviews returns an error unless who may give a project these settings.
+	CheckPreviews func(who app.Principal, p app.Project, next app.PreviewSettings) error
+
 	ForgetLogs func(name string)
 	Emit       func(app.Event)
 	Log        *slog.Logger
@@ -287,6 +290,7 @@ func (m *Manager) ChangeSettings(ctx context.Context, project string, c app.Fork
 		return app.ForkSettings{}, err
 	}
 	defer m.requests.Unlock()
+	defer m.changed.Notify()
 
 	before, _ := m.variables.Get(project)
 	values := maps.Collect(maps.All(before))
@@ -322,10 +326,13 @@ func (m *Manager) checkSettings(who app.Principal, p app.Project, c app.ForkSett
 	if c.Allow != nil {
 		err = cmp.Or(err, fork.CheckAllowed(p, *c.Allow))
 	}
+	if c.Previews != nil {
+		err = cmp.Or(err, m.cfg.CheckPreviews(who, p, *c.Previews))
+	}
 
 	// The settings choose code that runs on the data, also in an admin's forks.
-	future := app.Project{Name: p.Name, Fork: &app.Fork{Parent: p.Name}}
-	data := fork.PlanData(future, m.appsIn(p.Name), c.Apply(p.Forks).Skip)
+	p.Forks = c.Apply(p.Forks)
+	data := m.DataOf(p)
 	return cmp.Or(who.CheckEdit(p.Name), err, fork.CheckAccess(who, p, data))
 }
 

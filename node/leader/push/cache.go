@@ -50,9 +50,16 @@ func (s *Server) isCurrent(ctx context.Context, t target, commit string) bool {
 	return err == nil && strings.TrimSpace(string(head)) == commit
 }
 
-// open returns t's repository for a push. It's empty unless kept is true. The caller must hold t's lock.
-func (s *Server) open(ctx context.Context, t target, commit string) (repo git.Repo, kept bool, err error) {
-	if kept = s.isCurrent(ctx, t, commit) && !isOutgrown(ctx, s.dir(t)); !kept {
+// open returns the repository for a push. It's empty unless kept is true. The caller must hold the target's lock.
+func (s *Server) open(ctx context.Context, c call, commit string) (repo git.Repo, kept bool, err error) {
+	t := c.target
+	hasOnlyPreviews := false
+	if commit == "" && s.hasPreviews(t, c.allowed) {
+		_, noProduction := git.Repo{Dir: s.dir(t)}.Output(ctx, "rev-parse", "--verify", "HEAD")
+		hasOnlyPreviews = noProduction != nil
+	}
+
+	if kept = (hasOnlyPreviews || s.isCurrent(ctx, t, commit)) && !isOutgrown(ctx, s.dir(t)); !kept {
 		if err := ctx.Err(); err != nil { // which may be why it didn't seem current
 			return repo, false, err
 		}
@@ -94,9 +101,9 @@ func names(dir, sub string) (all []string) {
 
 // tidy removes t's repository if nothing from there is deployed, and otherwise the leftovers of a killed git. The
 // caller must hold t's lock.
-func (s *Server) tidy(t target) {
+func (s *Server) tidy(t target, getsPreviews bool) {
 	var err error
-	if s.deployed(t, t.projects()).Commit == "" {
+	if s.deployed(t, t.projects()).Commit == "" && !getsPreviews && !s.hasPreviews(t, t.projects()) {
 		err = safefs.RemoveAll(s.dir(t))
 	}
 
@@ -113,15 +120,16 @@ func (s *Server) tidy(t target) {
 
 // Run removes the repositories of apps that are gone, every hour until ctx is done.
 func (s *Server) Run(ctx context.Context) error {
+	s.removeOldCopies()
 	for ok := true; ok; ok = backoff.Sleep(ctx, time.Hour) {
 		for _, dir := range names(s.cfg.Dir, ".") {
 			name, project, _ := strings.Cut(dir, ".")
 			t := target{name: name, project: project}
-			if name == "" { // see emptyRepository
+			if name == "" { // see emptyRepository and copiesDir
 				continue
 			}
 			if unlock, ok := s.locks.TryAcquire(t); ok {
-				s.tidy(t)
+				s.tidy(t, false)
 				unlock()
 			}
 		}

@@ -25,6 +25,7 @@ import (
 	"lattice/internal/git"
 	"lattice/internal/ratelimit"
 	"lattice/node/leader/deploys"
+	"lattice/node/leader/previews"
 )
 
 const (
@@ -35,9 +36,10 @@ const (
 
 // Config configures a Server. All fields are required.
 type Config struct {
-	Dir     string // holds the repositories; created by the first push
-	Deploys *deploys.Runner
-	Disk    *diskspace.Keeper
+	Dir      string // holds the repositories; created by the first push
+	Deploys  *deploys.Runner
+	Previews *previews.Set
+	Disk     *diskspace.Keeper
 
 	HasApps   func(project, name string) bool // whether a project has an app, or a set of apps, with this name
 	IsProject func(name string) bool          // whether a project is in use
@@ -52,11 +54,16 @@ type Server struct {
 	locks   ratelimit.Slots[target]
 	perUser ratelimit.Slots[string]
 	empty   sync.Mutex // held while the empty repository is created
+
+	previewPushes ratelimit.Slots[string] // by user
+	oldCopies     sync.Once
 }
 
 // New returns a Server.
 func New(cfg Config) *Server {
-	return &Server{cfg: cfg, locks: ratelimit.Slots[target]{PerKey: 1}, perUser: ratelimit.Slots[string]{PerKey: maxPerUser}}
+	s := &Server{cfg: cfg, locks: ratelimit.Slots[target]{PerKey: 1}, perUser: ratelimit.Slots[string]{PerKey: maxPerUser}}
+	s.previewPushes.PerKey = maxPreviewPushes
+	return s
 }
 
 // A call is a session whose repository the user has access to.
@@ -84,12 +91,23 @@ func (s *Server) Serve(ctx context.Context, session sshd.GitSession) error {
 	if err != nil {
 		return err
 	}
-	defer release()
-
-	if c.Push {
-		return s.push(ctx, c)
+	if !c.Push {
+		defer release()
+		return s.fetch(ctx, c)
 	}
-	return s.fetch(ctx, c)
+
+	var work previewWork
+	err = s.push(ctx, c, &work)
+	release()
+	if work.repo.Dir == "" {
+		return err
+	}
+
+	defer s.removeCopy(work.repo.Dir)
+	if err != nil {
+		return err
+	}
+	return s.deployPreviews(ctx, c, work)
 }
 
 // newCall returns an ErrForbidden unless the user may deploy to one of the target's projects.
@@ -150,8 +168,8 @@ func (s *Server) emptyRepository(ctx context.Context) (git.Repo, error) {
 }
 
 // push serves 'git push'. The lock is taken before the client learns the branches, so that of two pushes the second
-// sees the first.
-func (s *Server) push(ctx context.Context, c call) error {
+// sees the first. It fills in work if it has accepted branches for previews.
+func (s *Server) push(ctx context.Context, c call, work *previewWork) error {
 	unlock, ok := s.locks.TryAcquire(c.target)
 	if !ok {
 		fmt.Fprintf(c.Stderr, "Waiting for another push to %s\n", c.target)
@@ -161,14 +179,17 @@ func (s *Server) push(ctx context.Context, c call) error {
 		}
 	}
 	defer unlock()
-	defer s.tidy(c.target)
+	defer func() { s.tidy(c.target, len(work.requests) > 0) }()
 
 	if err := s.cfg.Disk.Need(ctx, s.cfg.Dir, 1<<20); err != nil {
 		return err
 	}
 
 	last := s.deployed(c.target, c.allowed)
-	repo, kept, err := s.open(ctx, c.target, last.Commit)
+	repo, kept, err := s.open(ctx, c, last.Commit)
+	if kept && err == nil {
+		err = s.resetBranches(ctx, repo, s.request(c, last.Project, false))
+	}
 	if err != nil {
 		return fmt.Errorf("open the repository on the brain: %w", err)
 	}
@@ -180,6 +201,11 @@ func (s *Server) push(ctx context.Context, c call) error {
 			_, err := repo.Output(ctx, "rev-parse", "--verify", mainBranch)
 			return err == nil
 		})
+		requests := s.previewRequests(c, last.Project, incoming)
+		if errors.Is(err, errNothingDeployed) && len(requests) > 0 {
+			work.requests = requests
+			return nil
+		}
 		if err != nil {
 			return err
 		}
@@ -192,13 +218,17 @@ func (s *Server) push(ctx context.Context, c call) error {
 		}
 		if err = s.deploy(ctx, c, incoming, commit, last.Project, out); err == nil {
 			branch = pushed
+			work.requests = requests
 		}
 		return err
 	})
-	if err != nil || branch == "" {
-		return err
+	if err == nil && branch != "" {
+		err = repo.WriteFile("HEAD", []byte("ref: "+branch+"\n"), 0o600)
 	}
-	return repo.WriteFile("HEAD", []byte("ref: "+branch+"\n"), 0o600)
+	if err == nil && len(work.requests) > 0 {
+		work.repo, err = s.copyRepository(ctx, repo)
+	}
+	return err
 }
 
 // deploy deploys a commit. lastProject is where the target is deployed, if it is.
@@ -228,11 +258,16 @@ func (s *Server) deploy(ctx context.Context, c call, incoming incomingPush, hash
 	request.Tar = func(ctx context.Context, w io.Writer) error { return repo.Archive(ctx, hash, w) }
 	s.cfg.Emit(app.RequestEvent(c.User, "git push", fmt.Sprintf("of the commit %s to %s/%s", app.ShortCommit(hash), request.Project, c.name)))
 
-	ended := make(chan error, 1)
-	go func() { // ends with the term at the latest
+	return untilDone(ctx, func() error {
 		_, err := s.cfg.Deploys.Run(ctx, request, out)
-		ended <- err
-	}()
+		return err
+	})
+}
+
+// untilDone waits for a deploy, but only until ctx is done.
+func untilDone(ctx context.Context, deploy func() error) error {
+	ended := make(chan error, 1)
+	go func() { ended <- deploy() }() // ends with the term at the latest
 	select {
 	case err := <-ended:
 		return err

@@ -1,6 +1,7 @@
 package push
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -56,7 +57,10 @@ func (t target) chooseProject(allowed []string, last string, compose, nameIsProj
 	return allowed[len(allowed)-1]
 }
 
+var errNothingDeployed = app.Invalid("nothing was deployed or stored")
+
 const (
+	branchPrefix = "refs/heads/"
 	mainBranch   = "refs/heads/main"
 	masterBranch = "refs/heads/master"
 )
@@ -85,8 +89,9 @@ func chooseUpdate(updates []string, hasMain func() bool) (branch, commit string,
 		}
 	}
 
-	return "", "", app.Invalid("nothing was deployed or stored, because only main is deployed, or master if there is no main: "+
-		"to deploy something else, run 'git push lattice %s:refs/heads/main'", other)
+	return "", "", fmt.Errorf("%w, because only main is deployed, or master if there is no main: "+
+		"to deploy something else, run 'git push lattice %s:refs/heads/main'\n"+
+		"To give other branches previews, run 'ltc preview enable PROJECT PATTERN'", errNothingDeployed, other)
 }
 
 func isZero(hash string) bool { return strings.Trim(hash, "0") == "" }

@@ -22,6 +22,10 @@ func (s *Server) Upload(ctx context.Context, user string, r api.DeployUpload, fi
 	request.Reset = r.Reset
 	request.Rehearse = r.Rehearse
 	request.Subject = "uploaded by ltc deploy"
+	request.Branch = r.Branch
+	request.Images = r.Images
+	request.NoFiles = r.NoFiles
+	request.Force = r.Branch != "" // other images are no change of the files, but must end a rollback
 	request.Tar = func(ctx context.Context, w io.Writer) error {
 		defer context.AfterFunc(ctx, func() { from.CloseWithError(ctx.Err()) })()
 		_, err := io.Copy(w, from)

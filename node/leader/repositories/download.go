@@ -41,15 +41,15 @@ func (s *Set) remote(r record, sec secrets) gitremote.Remote {
 	}
 }
 
-// head returns the newest commit of the branch.
-func (s *Set) head(ctx context.Context, r record, sec secrets) (gitremote.Head, error) {
+// head returns the newest commit of the branch, and Branches.Commits.
+func (s *Set) head(ctx context.Context, r record, sec secrets) (gitremote.Head, map[string]string, error) {
 	if err := git.Installed(); err != nil {
-		return gitremote.Head{}, app.Conflict("%v", err)
+		return gitremote.Head{}, nil, app.Conflict("%v", err)
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, lookTimeout, fmt.Errorf("the server didn't answer within %v", lookTimeout))
 	defer cancel()
-	h, err := s.remote(r, sec).Head(ctx, r.Branch)
-	return h, explain(r, err)
+	h, all, err := s.remote(r, sec).List(ctx, r.Branch)
+	return h, all, explain(r, err)
 }
 
 // explain adds advice to an error of gitremote.
@@ -77,8 +77,13 @@ func explain(r record, err error) error {
 }
 
 // download fetches the newest commit of the branch. Unless it fails, the caller must call remove.
-func (s *Set) download(ctx context.Context, r record, sec secrets) (_ *download, err error) {
-	release, err := s.downloads.Acquire(ctx, app.UserOf(r.User))
+func (s *Set) download(ctx context.Context, r record, sec secrets) (*download, error) {
+	return s.downloadIn(ctx, app.UserOf(r.User), r, sec)
+}
+
+// downloadIn is download with the name of the queue to wait in.
+func (s *Set) downloadIn(ctx context.Context, queue string, r record, sec secrets) (_ *download, err error) {
+	release, err := s.downloads.Acquire(ctx, queue)
 	if err != nil {
 		return nil, err
 	}

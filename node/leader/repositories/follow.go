@@ -26,6 +26,8 @@ type follower struct {
 	stop context.CancelFunc
 	wake notify.Signal
 	seen observation // guarded by Set.mu
+
+	syncedAt time.Time // see Branches; guarded by Set.mu
 }
 
 // Run follows the repositories until ctx is done.
@@ -130,27 +132,39 @@ func (s *Set) follow(ctx context.Context, project string, f *follower) {
 	}
 }
 
-// look reads the newest commit of a branch, if the repository's user may still deploy.
-func (s *Set) look(ctx context.Context, r record) (commit string, sec secrets, err error) {
-	err = s.cfg.Deployer.Check(r.User, r.Project)
+// access returns the secrets of a repository, if its user may still deploy.
+func (s *Set) access(r record) (secrets, error) {
+	err := s.cfg.Deployer.Check(r.User, r.Project)
 	if err == nil && !r.work().IsCoveredBy(s.cfg.Account(r.User)) {
 		err = fmt.Errorf("the user %s was removed", r.User)
 	}
 	if err != nil {
-		return "", sec, app.Conflict("the repository has the rights of %s, who added it, and needs to be added again with "+
+		return secrets{}, app.Conflict("the repository has the rights of %s, who added it, and needs to be added again with "+
 			"'ltc apply --git URL': %v", r.User, err)
 	}
-	if sec, err = s.unseal(r); err != nil {
+	return s.unseal(r)
+}
+
+// look reads the newest commit of a branch, and notes those of the other branches.
+func (s *Set) look(ctx context.Context, r record) (commit string, sec secrets, err error) {
+	if sec, err = s.access(r); err != nil {
 		return "", sec, err
 	}
 
 	asked := time.Now()
-	head, err := s.head(ctx, r, sec)
+	head, branches, err := s.head(ctx, r, sec)
 	if err != nil {
 		return "", sec, err
 	}
 
-	s.observe(r, func(o *observation) { o.saw(head.Commit, asked) })
+	s.observe(r, func(o *observation) {
+		o.saw(head.Commit, asked)
+		if !asked.Before(o.listedAt) {
+			o.branches = branches
+			o.listedAt = asked
+		}
+	})
+	s.listed.Notify()
 	return head.Commit, sec, nil
 }
 

@@ -129,6 +129,9 @@ type observation struct {
 	problem      string
 	problemSince time.Time
 	retryAt      time.Time // of head, after a failure that may pass
+
+	branches map[string]string // see Branches.Commits
+	listedAt time.Time         // when the brain asked for them
 }
 
 // saw notes the answer to a request that was made at a time, unless a later request has been answered first.

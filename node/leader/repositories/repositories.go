@@ -73,6 +73,7 @@ type Set struct {
 	cfg       Config
 	records   *table.Table[record] // by project
 	changed   notify.Signal        // a record was added or removed
+	listed    notify.Broadcast
 	downloads ratelimit.Slots[string]
 
 	mu        sync.Mutex // guards what follows
@@ -281,7 +282,7 @@ func (s *Set) prepare(ctx context.Context, user string, want app.Repository) (r 
 		}
 	}
 
-	head, err := s.head(ctx, r, sec)
+	head, _, err := s.head(ctx, r, sec)
 	if err != nil {
 		return r, sec, err
 	}
@@ -323,6 +324,7 @@ func (s *Set) Remove(project string) error {
 		return err
 	}
 	defer s.changed.Notify()
+	defer s.listed.Notify()
 	return s.records.Delete(project)
 }
 
@@ -360,6 +362,7 @@ func (s *Set) Sync(ctx context.Context, who app.Principal, project string, o app
 	if f := s.followers[project]; f != nil {
 		f.seen.retryAt = time.Time{}
 		f.seen.problem = ""
+		f.syncedAt = time.Now()
 	}
 	s.mu.Unlock()
 

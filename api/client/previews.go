@@ -1,0 +1,41 @@
+package client
+
+import (
+	"context"
+
+	"lattice/api"
+	"lattice/app"
+)
+
+// Previews returns the previews of a project, sorted by branch.
+func (c *Client) Previews(ctx context.Context, project string) ([]app.Preview, error) {
+	all, err := call(ctx, c, api.ListPreviews.At(project), nil)
+	return all, c.explainOldBrain(ctx, err)
+}
+
+// ProvidePreview creates the preview of a branch, or postpones its expiry. Call AwaitFork, and then UploadDeploy.
+func (c *Client) ProvidePreview(ctx context.Context, project string, r app.PreviewRequest) (app.Preview, error) {
+	p, err := call(ctx, c, api.ProvidePreview.At(project), r)
+	return p, c.explainOldBrain(ctx, err)
+}
+
+// PlanDrill sets the schedule and the check of a project's restore drills. Empty settings also delete the results.
+func (c *Client) PlanDrill(ctx context.Context, project string, s app.DrillSettings) error {
+	return c.explainOldBrain(ctx, send(ctx, c, api.PlanDrill.At(project), s))
+}
+
+// RunDrill tries a project's newest backup in a fork, and returns an error unless that works.
+func (c *Client) RunDrill(ctx context.Context, project string, progress func(string)) (app.Drill, error) {
+	var passed *app.Drill
+	err := stream(ctx, c, api.RunDrill.At(project), nil, func(p app.DrillProgress) error {
+		passed = p.Passed
+		if p.Step != "" {
+			progress(p.Step)
+		}
+		return nil
+	})
+	if passed == nil {
+		return app.Drill{}, c.explainOldBrain(ctx, err)
+	}
+	return *passed, nil
+}

@@ -1,0 +1,192 @@
+package drills
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"lattice/app"
+	"lattice/app/fork"
+	"lattice/internal/backoff"
+	"lattice/scheduler/cron"
+)
+
+const (
+	interval     = 15 * time.Second // between two looks for drills that are due
+	startupDelay = 2 * time.Minute  // for the cells to report to a new leader
+	maxScheduled = 2                // drills at a time, besides those that users have started
+
+	drillTimeout   = 12 * time.Hour
+	removalTimeout = 2 * time.Minute
+)
+
+// Run runs the drills that are due, until ctx is done.
+func (s *Set) Run(ctx context.Context) error {
+	var jobs sync.WaitGroup
+	defer jobs.Wait()
+
+	for more := backoff.Sleep(ctx, startupDelay); more; more = backoff.Tick(ctx, interval) {
+		for _, d := range s.List(app.System()) {
+			if cron.IsDue(d.NextAt, time.Now()) && !d.Paused && !d.Running {
+				jobs.Go(func() { s.runScheduled(ctx, d.Project) })
+			}
+		}
+	}
+	return nil
+}
+
+func (s *Set) runScheduled(ctx context.Context, project string) {
+	if _, isRunning := s.running.LoadOrStore(project, nil); isRunning {
+		return
+	}
+	defer s.running.Delete(project)
+
+	release, err := s.turns.Acquire(ctx, struct{}{})
+	if err != nil {
+		return
+	}
+	defer release()
+
+	d, _ := s.records.Get(project)
+	if !cron.IsDue(d.NextAt, time.Now()) {
+		return
+	}
+	if _, err := s.run(ctx, s.rightsOf(d), d, func(string) {}); err != nil && ctx.Err() == nil {
+		s.cfg.Log.Warn("can't save the result of a restore drill", "project", project, "err", err)
+		backoff.Sleep(ctx, time.Hour) // it's still due
+	}
+}
+
+// rightsOf returns the rights of those who can change the settings of d.
+func (s *Set) rightsOf(d app.Drill) app.Principal {
+	who := app.AdminToken()
+	if d.ProjectOwned {
+		who = app.ProjectPrincipal(d.Project)
+	}
+	who.Forks = s.cfg.Index
+	return who
+}
+
+// RunNow implements server.Drills.
+func (s *Set) RunNow(ctx context.Context, project string, progress func(string)) (app.Drill, error) {
+	who := app.PrincipalFromContext(ctx)
+	d, _ := s.records.Get(project)
+	d.Project = project
+	if d.ProjectOwned { // an editor has chosen the check
+		who = who.LimitedTo(s.rightsOf(d))
+		who.Forks = s.cfg.Index
+	}
+	if err := s.checkProject(who, project); err != nil {
+		return d, err
+	}
+
+	if _, isRunning := s.running.LoadOrStore(project, nil); isRunning {
+		return d, app.Conflict("a drill of %s is already running: 'ltc volume backups status' shows when it has ended", project)
+	}
+	defer s.running.Delete(project)
+
+	r, err := s.run(ctx, who, d, progress)
+	if err != nil || r.failure == "" {
+		d, _ = s.records.Get(project)
+		return d, err
+	}
+
+	text := r.failure
+	if r.cause != nil {
+		text += ": " + r.cause.Error()
+	}
+	if r.fork.IsOpen() {
+		text += fmt.Sprintf("\nIts fork stays for a day: see 'ltc fork show %s'.", r.fork.Name)
+	}
+	return d, app.Conflict("%s", text)
+}
+
+// run makes a drill, and records it. The error says that it was interrupted or not recorded, not that it has failed.
+func (s *Set) run(ctx context.Context, who app.Principal, d app.Drill, progress func(string)) (result, error) {
+	ctx = app.WithPrincipal(ctx, who)
+	s.awaitRemoval(ctx, s.removeForks(ctx, d.Project, "to make room for the next drill"))
+	r := s.try(ctx, d, progress)
+	if ctx.Err() != nil {
+		s.removeForks(context.WithoutCancel(ctx), d.Project, "because it was interrupted")
+		return r, ctx.Err()
+	}
+
+	err := s.records.Change(func(changes map[string]*app.Drill) error {
+		stored, _ := s.records.Get(d.Project)
+		stored.Project = d.Project
+		changes[d.Project] = new(withResult(stored, r, time.Now().UTC()))
+		return nil
+	})
+
+	if r.failure == "" {
+		progress("Removing the fork")
+		s.awaitRemoval(ctx, s.removeForks(ctx, d.Project, "because it had passed"))
+	} else if r.fork.Name != "" {
+		_, _ = s.cfg.Forks.Change(ctx, r.fork.Name, app.ForkChange{TTL: new(app.Duration(app.FailedForkTTL))}) // or it expires a bit later
+	}
+	return r, err
+}
+
+// try restores and checks the backup, and leaves the fork.
+func (s *Set) try(ctx context.Context, d app.Drill, progress func(string)) result {
+	ctx, cancel := context.WithTimeoutCause(ctx, drillTimeout, fmt.Errorf("it took more than %s", drillTimeout))
+	defer cancel()
+
+	r := result{began: time.Now()}
+	r.fork, r.cause = s.cfg.Forks.Create(ctx, d.Project, app.ForkRequest{
+		Name: fork.GeneratedName(d.Project, "drill-"+app.NewGUID()[:6]), Purpose: app.ForkDrill, Source: app.ForkSource{Backup: app.LatestBackup},
+		ForkChange: app.ForkChange{TTL: new(app.Duration(drillTimeout + app.FailedForkTTL)), Allow: &[]app.EgressRule{}},
+	})
+	if r.cause != nil {
+		r.failure = "the restore couldn't begin"
+		return r
+	}
+
+	r.fork, r.cause = s.cfg.Forks.Await(ctx, r.fork.Name, progress)
+	if r.cause != nil {
+		r.failure = "the restore took too long, or its fork was removed"
+		return r
+	}
+	if r.fork.Error != "" {
+		r.cause = errors.New(r.fork.Error)
+	}
+
+	apps, _ := s.cfg.Scheduler.StatusesOf(s.cfg.Scheduler.AppNames(r.fork.Name))
+	r.failure = judgeFork(r.fork, len(slices.DeleteFunc(apps, func(a app.Status) bool { return a.RunningCount() == 0 })))
+	if r.failure != "" || d.Check == nil {
+		return r
+	}
+
+	progress("Running the check")
+	r.cause = s.cfg.Forks.Exec(ctx, r.fork.Name, *d.Check)
+	if r.cause != nil {
+		r.failure = "the restored data didn't pass the check"
+	}
+	return r
+}
+
+// removeForks begins to remove the forks of a project's drills, and returns their names. One that can't be removed now expires.
+func (s *Set) removeForks(ctx context.Context, project, reason string) (names []string) {
+	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
+	defer cancel()
+
+	for _, p := range s.cfg.Scheduler.Forks() {
+		if p.Fork.Parent == project && p.Fork.Purpose == app.ForkDrill && s.cfg.Forks.Remove(ctx, p.Name, reason) == nil {
+			names = append(names, p.Name)
+		}
+	}
+	return names
+}
+
+// awaitRemoval waits a while for forks to give their room and quota back.
+func (s *Set) awaitRemoval(ctx context.Context, names []string) {
+	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
+	defer cancel()
+
+	for _, name := range names {
+		_, _ = s.cfg.Forks.Await(ctx, name, func(string) {}) // it ends in an error either way
+	}
+}
