@@ -86,6 +86,8 @@ var recordRules = map[string]recordRule{
 	"host-paths":          ofProject,
 	"image-tags":          ofProject,
 	"images":              ofProject,
+	"forks":               ofProject,
+	"fork-variables":      ofProject,
 	"managed-services":    ofProject,
 	"placements":          ofProject,
 	"records/build":       ofProject,

@@ -27,6 +27,7 @@ var pathParameters = map[string]string{
 	"silences id":          "The silence's ID.",
 	"domains name":         "The domain, such as `example.com`.",
 	"features name":        "The feature's name.",
+	"forks name":           "The name of the fork's project.",
 	"projects name":        "The project's name.",
 	"ssh-keys name":        "The key's name, or `USER:NAME` if several users have a key with that name.",
 	"brains name":          "The brain's name.",
@@ -66,6 +67,6 @@ var requiredInRequests = map[string][]string{
 	"App": {"image"}, "UpdateRequest": {"app"}, "ScaleRequest": {"instances"}, "FeatureRequest": {"enabled"}, "Task": {"spec"},
 	"Schedule": {"name", "cron", "task"}, "SecretContent": {"content"}, "UserRequest": {"name"}, "SSHKeyRequest": {"key"},
 	"SnapshotCloneRequest": {"volume"}, "AlertReceiver": {"url"}, "Silence": {"until"},
-	"CatalogSource": {"url"}, "TemplateRequest": {"template", "project"},
+	"ForkRequest": {"name"}, "CatalogSource": {"url"}, "TemplateRequest": {"template", "project"},
 	"VolumeMoveRequest": {"cell"}, "LogDrain": {"url"}, "BuildRequest": {"image"}, "SessionRequest": {"kind"},
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -106,6 +107,14 @@ Variables, secrets, backups and users' rights always stay, so that the project c
 	yes := cmd.Flags().BoolP("force", "f", false, "don't ask for confirmation")
 
 	return onProject(st, cmd, func(ctx context.Context, e *apply.Engine, p apply.ProjectContents) error {
+		forks, _ := e.Brain.Forks(ctx) // only for advice, and an older brain has none
+		if slices.ContainsFunc(forks, func(f app.ForkStatus) bool { return f.Name == p.Name }) {
+			return &cmdutil.Failure{
+				Code: cmdutil.ExitCommand, Err: errors.New(p.Name + " is a fork"),
+				Hint: fmt.Sprintf("'%s fork remove %s' removes it with its data", st.Program, p.Name),
+			}
+		}
+
 		what := describeRemoval(p, *volumes)
 		if what == "" {
 			return &cmdutil.Failure{
@@ -122,6 +131,11 @@ Variables, secrets, backups and users' rights always stay, so that the project c
 		}
 
 		st.Success(p.Name, "Removed the project %s.", p.Name)
+		for _, f := range forks {
+			if f.Parent == p.Name && f.State != app.ForkRemoving {
+				st.Info("Its fork %s stays, with its copy of the data. '%s fork remove %[1]s' deletes it.", f.Name, st.Program)
+			}
+		}
 		if !*volumes && len(p.Volumes) > 0 {
 			st.Info("Kept %s. '%s project remove %s --volumes' deletes that data.",
 				human.Count(len(p.Volumes), "volume"), st.Program, p.Name)

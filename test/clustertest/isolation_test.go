@@ -59,6 +59,11 @@ var validBodies = map[string]string{
 	"PUT /apps/:name/services/:service":              `{}`,
 	"DELETE /apps/:name/services/:service":           ``,
 	"POST /services/:name":                           `{"template": "postgres", "image": "cluster/shop/missing"}`,
+	"POST /projects/:name/forks":                     `{"name": "loot"}`,
+	"PATCH /projects/:name/fork-settings":            `{"rehearse": true}`,
+	"PATCH /forks/:name":                             `{"public": true}`,
+	"POST /forks/:name/refresh":                      `{}`,
+	"DELETE /forks/:name":                            ``,
 	"POST /services/:name/upgrade":                   `{"image": "18"}`,
 	"POST /services/:name/rollback":                  ``,
 	"POST /tasks":                                    `{"name": "NAME", "replace": "finished", "spec": {"image": "cluster/shop/web"}}`,
@@ -205,6 +210,9 @@ func newVictim(t *testing.T) *victim {
 		backup := must(c.BackUpVolume(ctx, volume.ID, api.VolumeBackupRequest{OrArchive: true}, func(app.VolumeProgress) {}))(t)
 		v.names = append(v.names, volume.ID, volume.VolumeKey.String(), backup.Name)
 	}
+
+	copied := must(v.owner.CreateFork(ctx, "zebra", app.ForkRequest{Name: "copy", Source: app.ForkSource{Empty: true}}))(t)
+	v.names = append(v.names, must(v.owner.AwaitFork(ctx, copied.Name, func(string) {}))(t).Name)
 
 	ci := must(v.owner.AddNamedToken(ctx, api.NamedTokenRequest{Name: "ci"}))(t)
 	v.names = append(v.names, ci.ID)

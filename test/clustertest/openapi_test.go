@@ -37,6 +37,7 @@ func TestOpenAPI(t *testing.T) {
 	a.hostPaths()
 	a.settings()
 	a.catalogs()
+	a.forks()
 	a.repositories()
 	a.users()
 	a.errors()

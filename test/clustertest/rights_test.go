@@ -72,6 +72,8 @@ admin editor viewer shop-editor shop-viewer:
 	GET /log-drains
 	GET /deploys
 	GET /deploys/:id
+	GET /forks
+	GET /forks/:name
 	GET /catalogs
 	GET /templates
 	GET /templates/:template
@@ -160,6 +162,11 @@ admin editor shop-editor:
 	DELETE /silences/:id
 	PUT /log-drains/:name
 	DELETE /log-drains/:name
+	POST /projects/:name/forks
+	PATCH /projects/:name/fork-settings
+	PATCH /forks/:name
+	POST /forks/:name/refresh
+	DELETE /forks/:name
 	PUT /projects/:name/follow
 	PATCH /projects/:name/sleep
 	POST /projects/:name/forget-path

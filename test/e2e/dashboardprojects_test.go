@@ -36,6 +36,7 @@ func TestDashboardProjects(t *testing.T) {
 	b.deployRepository(brain, l.host("git"))
 	b.graphLayout()
 	b.deployTemplate(brain)
+	b.forkProject(brain)
 
 	b.logIn(brain.ltc("user", "add", "vic", "--role", "viewer", "--project", "shop"))
 	b.open("/projects/shop")

@@ -10,6 +10,7 @@ import { count, moment, since } from '../format.js';
 import { OpenAlerts } from './alerts.js';
 import { Databases } from './databases.js';
 import { Deploys, OneDeploy } from './deploys.js';
+import { AboutFork, Forks, useForks } from './forks.js';
 import { Source } from './repository.js';
 import { ProjectVariables } from './variables.js';
 import { VolumesOf } from './volumes.js';
@@ -25,6 +26,7 @@ const MAX_DRAWN = 40, // services; a larger diagram helps nobody
 export function Project({ name, tab = '', id }) {
   const s = useStore(500),
     apps = sortedApps().filter((a) => projectOf(a.spec.name) === name && !a.spec.origin?.one_off),
+    forks = useForks(),
     running = apps.reduce((n, a) => n + upCount(a), 0);
   return html`<${Head}
       title=${name}
@@ -44,12 +46,14 @@ export function Project({ name, tab = '', id }) {
     ${
       tab === '' &&
       html`<${OpenAlerts} project=${name} />
+        <${AboutFork} key=${name} project=${name} forks=${forks} />
         ${s.complete ? html`<${Services} apps=${apps} />` : html`<p class="muted">Loading…</p>`}
         <${Databases} project=${name} />
         <${VolumesOf} project=${name} />
         <${ProjectVariables} project=${name} />
         <${Secrets} project=${name} />
         <${Deploys} project=${name} last=${3} />
+        <${Forks} project=${name} forks=${forks} />
         <${Source} project=${name} />`
     }
     ${tab === 'logs' && html`<${Log} path="/logs" name=${name} apps=${apps.map((a) => a.spec.name)} />`}

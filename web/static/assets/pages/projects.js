@@ -26,12 +26,13 @@ function Usage({ project, resource: { key, label, text } }) {
 }
 
 // notes returns what the columns don't show.
-function notes({ quota, shared_quota: shared, usage, networks, sleep_after: sleepAfter, sleep_mode: sleepMode }) {
+function notes({ fork, quota, shared_quota: shared, usage, networks, sleep_after: sleepAfter, sleep_mode: sleepMode }) {
   const limits = resources
     .filter((r) => shared?.[r.key] !== undefined)
     .map((r) => `${r.flag} ${r.text(shared[r.key])}`);
   const unlimited = (quota?.memory_mb ?? shared?.memory_mb) !== undefined && usage?.unlimited;
   return [
+    fork && `A ${fork.purpose} of ${fork.parent}, whose usage includes it.`,
     limits.length && `Shares the quota of its cf organization: ${limits.join(', ')}.`,
     quota?.volume_mb !== undefined &&
       `The size limits of its volumes add up to ${memory(usage?.volume_mb ?? 0)} of ${memory(quota.volume_mb)}.`,
