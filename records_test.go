@@ -195,6 +195,11 @@ func kindIn(node ast.Node) (prefix, expr string) {
 
 // allRights lists the files that may act with all rights without a user, and why.
 var allRights = map[string]string{
+	"node/leader/deploys/fork.go": "removing a fork ends everybody's deploys to it",
+	"node/leader/forks/create.go": "a fork's apps are copies that package fork has confined, with names that it has chosen",
+	"node/leader/forks/remove.go": "an accepted removal is finished, also if its user leaves",
+	"node/leader/forks/serve.go":  "cleans up after forks that have failed",
+
 	"app/ownership/claim.go":      "it checks names that a project already has, and those of adopted apps",
 	"auth/access/users.go":        "it identifies the admin token",
 	"node/brain/metrics.go":       "the port for metrics shows all projects",

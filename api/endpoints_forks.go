@@ -18,7 +18,7 @@ var (
 	})
 	GetFork = declare[None, app.ForkStatus]("forks.getFork", "GET /forks/:name", Operation{
 		Role: Viewers, Scope: ByProject,
-		Summary: "Get a fork", Returns: "The fork. Editors get its password.",
+		Summary: "Get a fork", Returns: "The fork. Editors get its password, and the details of its error.",
 	})
 	ChangeFork = declare[app.ForkChange, app.ForkStatus]("forks.changeFork", "PATCH /forks/:name", Operation{
 		Role: Editors, Scope: ByProject,

@@ -67,7 +67,7 @@ func CheckAllowed(parent app.Project, rules []app.EgressRule) error {
 	for _, r := range rules {
 		if !covers(parent.Egress, r) {
 			return app.Forbidden("a fork can't connect to %s, because its parent %s can't: choose a part of what "+
-				"'ltc project list' shows for it", r, parent.Name)
+				"'ltc project egress %[2]s' shows", r, parent.Name)
 		}
 	}
 	return nil

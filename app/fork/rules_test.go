@@ -44,7 +44,7 @@ func riskyApp(t *rapid.T) app.App {
 	for _, host := range some("shop web-shop web-shop-8080 example.com *.example.com " + strings.Repeat("long", 15)) {
 		a.Routes = append(a.Routes, app.Route{Host: host})
 	}
-	for _, text := range some("own:/a data:/b:shared data.shop:/c:shared data.billing:/d:shared /srv:/e /srv/in:/f:ro nfs://nas/x:/g /run:/h") {
+	for _, text := range some("own:/a data:/b:shared data.shop:/c:shared data.hr:/d:shared /srv:/e /srv/in:/f:ro nfs://nas/x:/g /run:/h") {
 		v, _ := app.ParseVolume(text)
 		a.Volumes = append(a.Volumes, v)
 	}

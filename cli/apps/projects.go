@@ -21,6 +21,7 @@ type project struct {
 	Name string   `json:"name"`
 	Apps []string `json:"apps"` // unique names
 
+	ForkOf      string `json:"fork_of,omitempty"`      // its parent, if it is a fork
 	AppliedFrom string `json:"applied_from,omitempty"` // see app.App
 
 	Conflicts []string `json:"conflicts,omitempty"` // see app.FileConflicts
@@ -86,6 +87,9 @@ func listProjects(c *client.Client, ctx context.Context) ([]project, error) {
 			Name: p.Name, Apps: []string{}, Allowed: p.Allowed, Domains: p.Domains, Repositories: p.Repositories, Follow: p.Follow,
 			SleepAfter: p.SleepAfter, SleepMode: p.SleepMode, Quota: p.Quota, Usage: p.Usage, Networks: p.Networks,
 		})
+		if p.Fork != nil {
+			all[len(all)-1].ForkOf = p.Fork.Parent
+		}
 	}
 
 	for _, s := range apps {
@@ -150,6 +154,9 @@ func projectsTable(all []project) *cmdutil.Table {
 			allowed += "; for " + repository + ": " + permissionsText(p.Repositories[repository])
 		}
 
+		if p.ForkOf != "" {
+			p.AppliedFrom = "fork of " + p.ForkOf
+		}
 		row := []any{cmdutil.Styled(p.Name, cmdutil.Bold), apps,
 			cmdutil.OrDash(strings.TrimPrefix(allowed, "; ")), cmdutil.OrDash(strings.Join(p.Domains, ", ")),
 			cmdutil.OrDash(p.AppliedFrom)}

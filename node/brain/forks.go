@@ -25,7 +25,8 @@ func (l *leader) openForks() (err error) {
 func (l *leader) checkForkName(_ context.Context, parent, name string) error {
 	for _, user := range l.directory.Users() {
 		if slices.Contains(user.Projects, name) && !slices.Contains(user.Projects, parent) {
-			return app.Conflict("the project %s belongs to a user who has no access to %s: choose another name for the fork", name, parent)
+			return app.Conflict("the project %s belongs to a user who has no access to %s: "+
+				"choose another name, or only give them access once the fork exists", name, parent)
 		}
 	}
 

@@ -295,6 +295,9 @@ func (c *forkableShop) testScrub() {
 	newCode := func(a *app.App) { a.Env["CODE"] = "new" }
 	c.expectError(c.update("web.staging", newCode), "isn't ready")
 	c.await("staging", app.ForkFailed, "exit code 3")
+	if f := must(addUser(t, c.Cluster, "viewer").Fork(ctx, "staging"))(t); f.Error != "it couldn't be created" {
+		t.Errorf("a viewer reads %q", f.Error)
+	}
 
 	c.scrubFails.Store(false)
 	c.fork("staging")

@@ -73,6 +73,8 @@ type record struct {
 
 	Complete bool      `json:"complete,omitempty"` // the fork has been created, so it may have data of its own
 	Apps     []app.App `json:"apps,omitzero"`      // the fork's apps, while a refresh has removed them
+
+	Error string `json:"error,omitempty" secret:"value"` // the details of app.Fork.Error, which may quote data
 }
 
 // A Manager implements server.Forks, and is safe for concurrent use.
@@ -120,9 +122,16 @@ func (m *Manager) Get(ctx context.Context, name string) (app.ForkStatus, error) 
 
 	s := m.status(p)
 	who := app.PrincipalFromContext(ctx)
-	if !s.Public && cmp.Or(who.CheckEdit(name), fork.CheckAccess(who, m.parentOf(p), p.Fork.Data)) == nil {
-		rec, _ := m.records.Get(name)
+	if cmp.Or(who.CheckEdit(name), fork.CheckAccess(who, m.parentOf(p), p.Fork.Data)) != nil {
+		return s, nil
+	}
+
+	rec, _ := m.records.Get(name)
+	if !s.Public {
 		s.Password = rec.Password
+	}
+	if s.Error != "" {
+		s.Error = cmp.Or(rec.Error, s.Error)
 	}
 	return s, nil
 }

@@ -22,6 +22,13 @@ const (
 	maxErrorBytes = 4000
 )
 
+// Values of app.Fork.Error, which viewers can read. Editors get the details instead.
+const (
+	notCreated   = "it couldn't be created"
+	notRefreshed = "its data couldn't be refreshed"
+	notStarted   = "its apps didn't start"
+)
+
 var (
 	errStopping    = api.Errorf(app.ErrUnavailable, "the brain is stopping, or is no longer the leader: try again")
 	errInterrupted = errors.New("the brain stopped before the fork was ready")
@@ -94,11 +101,21 @@ func (m *Manager) sweep(ctx context.Context) {
 			m.begin(app.System(), p.Name, func(context.Context, func(string)) error { return errInterrupted })
 		case !p.Fork.ExpiresAt.IsZero() && time.Now().After(p.Fork.ExpiresAt):
 			err = m.beginRemoval(ctx, p, "because it had expired")
+		case p.Fork.Error == notStarted && !slices.ContainsFunc(m.statusesIn(p.Name), isUnwell):
+			_, err = m.edit(p.Name, func(p *app.Project) { p.Fork.Error = "" })
 		}
 		if err != nil && ctx.Err() == nil {
 			m.cfg.Log.Warn("can't update a fork", "fork", p.Name, "err", err)
 		}
 	}
+}
+
+// isUnwell reports whether an app is stopped, or has an instance that hasn't been ready for a minute and hasn't succeeded either.
+func isUnwell(s app.Status) bool {
+	return s.App.Stopped || slices.ContainsFunc(s.Instances, func(in app.Instance) bool {
+		isSteady := in.Ready() && time.Since(in.Since) >= time.Minute
+		return !isSteady && !in.Succeeded()
+	})
 }
 
 // distrust keeps a fork from being deleted because of a record that comes from a backup, or is damaged. Since that backup, its user
@@ -174,8 +191,10 @@ func (m *Manager) settle(ctx context.Context, name string, failure error) error 
 
 	rec, _ := m.records.Get(name)
 	state, advice := app.ForkFailed, ""
+	summary := notRefreshed
 	switch {
 	case !rec.Complete:
+		summary = notCreated
 		if _, err = m.edit(name, func(p *app.Project) { p.Fork.State = app.ForkCreating }); err == nil {
 			err = m.empty(app.WithPrincipal(ctx, app.System()), name)
 		}
@@ -188,6 +207,11 @@ func (m *Manager) settle(ctx context.Context, name string, failure error) error 
 		state, advice = app.ForkReady, "\nThe fork still has its former data."
 	default:
 		state, advice = app.ForkReady, fmt.Sprintf("\nThe fork exists, and 'ltc project start %s' starts its apps.", name)
+		summary = notStarted
+	}
+	if err == nil && failure != nil {
+		text := apply.FailureText(failure)
+		err = m.editRecord(name, func(rec *record) { rec.Error = strings.ToValidUTF8(text[:min(len(text), maxErrorBytes)], "") + advice })
 	}
 	if err != nil {
 		return err
@@ -196,8 +220,7 @@ func (m *Manager) settle(ctx context.Context, name string, failure error) error 
 	p, err = m.edit(name, func(p *app.Project) {
 		p.Fork.State = state
 		if failure != nil {
-			text := apply.FailureText(failure)
-			p.Fork.Error = strings.ToValidUTF8(text[:min(len(text), maxErrorBytes)], "") + advice
+			p.Fork.Error = summary
 		}
 		if !rec.Complete {
 			p.Fork.ExpiresAt = time.Now().UTC().Add(failedTTL)

@@ -99,7 +99,7 @@ export function AboutFork({ project, forks: { all, load } }) {
         </div>`
       }
     </div>
-    ${fork.error && html`<div class="note bad" role="alert">${fork.error}</div>`}
+    ${fork.error && html`<${Problem} fork=${fork} />`}
     <dl class="card kv flush">
       ${rows.map(
         ([label, value]) =>
@@ -108,6 +108,12 @@ export function AboutFork({ project, forks: { all, load } }) {
       )}
     </dl>
     <h2 class="section">Services</h2>`;
+}
+
+// Problem loads the details of a fork's error, which lists don't have.
+function Problem({ fork }) {
+  const [{ value }] = usePolled(pathOf(fork.name));
+  return html`<div class="note bad" role="alert">${value?.error ?? fork.error}</div>`;
 }
 
 function Login({ name }) {
