@@ -21,6 +21,8 @@ func mayDial() map[string]string {
 		"internal/netstack": "with the net.Dialer of its caller",
 		"internal/memnet":   "for tests",
 
+		"node/leader/forks/engine.go": "only reaches the API, in memory",
+
 		"cli":               "runs on the user's machine",
 		"api/client":        "to the brain",
 		"registry/archive":  "runs on the user's machine",

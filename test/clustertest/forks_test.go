@@ -165,7 +165,7 @@ func (c *forkableShop) testLife() {
 
 	c.expectRows("staging", "private")
 	c.write("staging", "changed")
-	c.expectError(onlyError(c.RefreshFork(ctx, "staging", app.ForkSource{Snapshot: "missing"})), "missing")
+	c.expectError(onlyError(c.RefreshFork(ctx, "staging", app.ForkSource{Snapshot: "missing"})), "has no snapshots")
 	c.expectRows("staging", "changed")
 
 	for range 2 { // the name is free again
@@ -370,7 +370,9 @@ func (c *forkableShop) testExpiry() {
 	time.Sleep(2 * time.Minute)
 	c.expectGone("brief")
 
+	c.Brain.Stop()
 	c.Restore(saved)
+	c.Brain.Start()
 	time.Sleep(time.Minute)
 	c.await("lasting", app.ForkReady, "")
 	c.expectRows("lasting", "private")

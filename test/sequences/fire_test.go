@@ -8,10 +8,13 @@ import (
 	"lattice/app"
 )
 
-// canBurn leaves out clusters with data that a backup doesn't include on purpose: snapshots, and volumes that a restore has replaced.
+// canBurn leaves out data that a backup doesn't include on purpose: forks, snapshots, and volumes that a restore has replaced.
 func (r *run) canBurn(string) bool {
 	volumes, _ := r.api.Volumes(r.ctx)
-	return len(r.machines) == 1 && !slices.ContainsFunc(volumes, func(v app.VolumeStatus) bool { return v.Replaced != nil || v.Image != nil })
+	isLeftOut := func(v app.VolumeStatus) bool {
+		return v.Replaced != nil || v.Image != nil || app.ProjectOf(v.Owner()) != r.source.project
+	}
+	return len(r.machines) == 1 && !slices.ContainsFunc(volumes, isLeftOut)
 }
 
 // burn backs the cluster up, deletes Lattice's data and the mounted directories, and restores everything.

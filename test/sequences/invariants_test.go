@@ -15,7 +15,7 @@ import (
 	"lattice/test/lab"
 )
 
-// A kind is a way to violate one of the five invariants.
+// A kind is a way to violate one of the six invariants.
 type kind string
 
 const (
@@ -39,6 +39,10 @@ const (
 	// 5. A release removes nothing that its source never set, and a failed release leaves the previous one serving.
 	settingLost  kind = "setting lost"
 	wrongRelease kind = "wrong release"
+
+	// 6. A fork has its parent's records, and never changes them.
+	forkFailed    kind = "fork failed"
+	changedByFork kind = "parent changed through a fork"
 )
 
 // A violation is the error of a step that has broken an invariant.
@@ -160,7 +164,7 @@ func (r *run) running() (instances int, unrest string) {
 	if err := errors.Join(errApps, errVolumes); err != nil {
 		return 0, err.Error()
 	}
-	if apps = withoutDatabases(apps); len(apps) != len(r.source.uses()) {
+	if apps = r.withoutForks(withoutDatabases(apps)); len(apps) != len(r.source.uses()) {
 		return 0, "the apps aren't those of the file"
 	}
 
@@ -203,7 +207,7 @@ func (r *run) intervene() error {
 func (r *run) configuration() (lines []string) {
 	apps, err := r.api.Apps(r.ctx)
 	must(r.t, err)
-	for _, st := range apps {
+	for _, st := range r.withoutForks(apps) {
 		text, err := json.Marshal([]any{st.App.Spec, st.App.Instances, st.App.Routing})
 		must(r.t, err)
 		lines = append(lines, fmt.Sprintf("app %s, revision %d: %s", st.App.Name, st.App.Revision, text))

@@ -40,6 +40,7 @@ func operations() []operation {
 		{name: "by-hand", variants: []string{"domain", "memory"}, do: (*run).setByHand},
 		{name: "convert", variants: []string{"volume", "mount"}, possible: (*run).canConvert, do: (*run).convert},
 		{name: "database", variants: strings.Fields("bind import upgrade rollback"), possible: (*run).canUseDatabase, do: (*run).useDatabase},
+		{name: "fork", variants: strings.Fields("create refresh deploy remove rehearse"), possible: (*run).canFork, do: (*run).useFork},
 		{name: "run-as", do: (*run).runAsService},
 		{name: "protect", variants: []string{"password", "allow-list"}, do: (*run).protect},
 		{name: "scale", do: (*run).scale},

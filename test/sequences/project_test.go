@@ -136,7 +136,7 @@ func (s source) settings(service string) (env, volumes string) {
 		entries = append(entries, fields[1:]...)
 	}
 
-	env = fmt.Sprintf("SERVICE: %s, STORES: %q", service, strings.Join(stores, " "))
+	env = fmt.Sprintf("SERVICE: %s, FORK: none, STORES: %q", service, strings.Join(stores, " "))
 	if service == s.service {
 		env += fmt.Sprintf(", VARIABLE: v%d", s.variable)
 		if !s.has("members") {

@@ -42,6 +42,7 @@ type run struct {
 	crashed     atomic.Bool        // an instance may be waiting for its restart because the test made it crash
 
 	databaseRecords int // 0: the project has no database
+	fork            forked
 
 	inherited *condition // from the last step
 	left      *condition // for the next step
@@ -121,6 +122,10 @@ func (r *run) close() {
 	removed := r.await("the project is removed", func() bool {
 		apps, errApps := r.api.Apps(r.ctx)
 		volumes, errVolumes := r.api.Volumes(r.ctx)
+		forks, _ := r.api.Forks(r.ctx)
+		for _, f := range forks {
+			_ = r.api.RemoveFork(r.ctx, f.Name) // tried again
+		}
 		for _, st := range apps {
 			_ = r.api.RemoveApp(r.ctx, st.App.Name, false) // tried again
 		}

@@ -126,6 +126,8 @@ func (w *witness) checkStore(r report, s store) {
 
 	has := func(records string) bool { return strings.HasPrefix(s.Records, records) }
 	switch {
+	case strings.Contains(s.Records, forkPrefix):
+		w.found(changedByFork, s.Name, "%s/%d has a record that a fork has written", r.Service, r.Index)
 	case s.Contended:
 		w.found(twoWriters, s.Name, "%s/%d started while another container was writing to its data", r.Service, r.Index)
 	case s.Error != "" && w.diskFails:

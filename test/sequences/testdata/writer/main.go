@@ -5,6 +5,7 @@
 //	SERVICE  the name of the service
 //	WITNESS  the URL for reports. Without it, the writer only prints what it finds when it starts.
 //	BROKEN   makes it fail after its first write; "late": after its port has been open for five seconds
+//	FORK     "yes" marks its records as a fork's, which can't reach the witness
 package main
 
 import (
@@ -50,6 +51,10 @@ func main() {
 		fmt.Println("VARIABLE=" + os.Getenv("VARIABLE"))
 		return
 	}
+	if len(os.Args) > 1 && os.Args[1] == "stores" {
+		printStores()
+		return
+	}
 	if len(os.Args) > 1 { // the health check
 		if _, err := net.Dial("tcp", "127.0.0.1:8080"); err != nil {
 			log.Fatal(err)
@@ -57,10 +62,16 @@ func main() {
 		return
 	}
 
+	name := rand.Text()[:5]
+	if os.Getenv("FORK") == "yes" {
+		name = "fork" + name
+		os.Unsetenv("WITNESS")
+	}
+
 	stop := make(chan os.Signal, 1)
 	signal.Notify(stop, syscall.SIGTERM)
 	r := &report{
-		Writer:   rand.Text()[:5],
+		Writer:   name,
 		Service:  os.Getenv("SERVICE"),
 		Index:    index(),
 		Variable: os.Getenv("VARIABLE"),
@@ -112,6 +123,21 @@ func main() {
 		r.setBallast(next.Ballast)
 		next = r.send()
 	}
+}
+
+// printStores prints the files of the first instance as JSON.
+func printStores() {
+	var all []store
+	for _, field := range strings.Fields(os.Getenv("STORES")) {
+		var s store
+		s.Name, s.path, _ = strings.Cut(field, "=")
+		if strings.HasSuffix(s.path, "/") {
+			s.path += "records-0"
+		}
+		s.read()
+		all = append(all, s)
+	}
+	json.NewEncoder(os.Stdout).Encode(all)
 }
 
 // index returns the index of this instance. A Compose service isn't told, so it asks the witness.

@@ -1,0 +1,99 @@
+package sequences
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"lattice/app"
+)
+
+// A fork stays through the later steps, and keeps writing. The witness would find its records in the parent's stores.
+
+const forkPrefix = "fork"
+
+// A forked is the fork of a run.
+type forked struct {
+	name   string // empty: there is none
+	source source // at its creation
+	marked ledger // the parent's records that it must have
+}
+
+func (r *run) canFork(variant string) bool {
+	switch variant {
+	case "create", "rehearse":
+		return true
+	case "remove":
+		return r.fork.name != ""
+	}
+	return r.fork.name != "" && r.fork.source.service == r.source.service
+}
+
+func (r *run) useFork(variant string) error {
+	if err := r.recover(); err != nil {
+		return err
+	}
+
+	project := r.source.project
+	mark := r.witness.mark()
+	must(r.t, r.sh("ltc fork settings %s --env FORK=yes", project))
+
+	var err error
+	switch variant {
+	case "remove":
+		return r.removeFork()
+	case "rehearse":
+		must(r.t, r.sh("ltc fork settings %s --rehearse", project))
+		return errors.Join(r.changeVariable(r.way), r.sh("ltc fork settings %s --rehearse=false", project))
+	case "create":
+		name := fmt.Sprint(forkPrefix, r.nextNumber(), "-", project)
+		if err = r.removeFork(); err == nil {
+			r.fork = forked{name, r.source, mark}
+			err = r.sh("ltc fork %s %s", project, name)
+		}
+	case "refresh":
+		r.fork.marked = mark
+		err = r.sh("ltc fork refresh %s --yes", r.fork.name)
+	case "deploy":
+		r.written = r.source.file()
+		err = r.sh("cat >%s <<EOF\n%sEOF\nltc apply -f %[1]s --project %[3]s --set %[3]s --force", r.source.fileName(), r.written, r.fork.name)
+	}
+
+	if errors.Is(err, errRefused) {
+		return violated(forkFailed, "%v", err)
+	}
+	return errors.Join(err, r.checkFork())
+}
+
+// removeFork first requires that the steps since the fork's creation have left its records alone.
+func (r *run) removeFork() error {
+	if r.fork.name == "" {
+		return nil
+	}
+	defer func() { r.fork = forked{} }()
+	return errors.Join(r.checkFork(), r.sh("ltc fork remove %s --yes", r.fork.name))
+}
+
+// checkFork requires that the fork's first instance has the records that its parent had acknowledged, and records of its own.
+func (r *run) checkFork() error {
+	seen := report{Service: r.fork.source.service}
+	err := r.await("the fork shows its records", func() bool {
+		out, err := r.machines[0].Shell("/", fmt.Sprintf("ltc exec %s.%s/0 -- /writer stores", seen.Service, r.fork.name)).Output()
+		return err == nil && json.Unmarshal(out, &seen.Stores) == nil
+	})
+
+	for _, s := range seen.Stores {
+		if want := r.fork.marked[seen.key(s)]; !strings.HasPrefix(s.Records, want) || !strings.Contains(s.Records, forkPrefix) {
+			return violated(forkFailed, "its store %s should continue the parent's %d records, but has %q", s.Name, strings.Count(want, "\n"),
+				lastLines(s.Records, 3))
+		}
+	}
+	return err
+}
+
+// withoutForks returns the apps of the run's own project.
+func (r *run) withoutForks(apps []app.Status) []app.Status {
+	return slices.DeleteFunc(apps, func(s app.Status) bool { return strings.HasSuffix(s.App.Name, "-"+r.source.project) })
+}
