@@ -22,6 +22,7 @@ func (s *Scheduler) updatePlanner(cells []app.Cell, now time.Time) ([]app.Cell, 
 	cells = s.planCells
 	s.planner.SetCells(cells, s.drains)
 	s.planner.SetSnapshotCells(s.hasSnapshots, s.volumeController.NeedsSnapshots)
+	s.planner.SetForks(s.cfg.Forks)
 	s.updateDraining()
 	s.watchEnds = time.Time{}
 

@@ -165,7 +165,7 @@ type confirmation struct {
 func currentAt(a app.VolumeAssignment, held []app.Snapshot, known confirmation) (at time.Time) {
 	for _, s := range held {
 		switch {
-		case s.Kind == app.SnapshotStranded, s.Epoch != a.Epoch && s.Name != a.Base:
+		case s.Kind == app.SnapshotStranded, s.Kind == app.SnapshotFork, s.Epoch != a.Epoch && s.Name != a.Base:
 		case s.Name == known.head:
 			return known.at
 		case s.At.After(at):

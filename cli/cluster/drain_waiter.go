@@ -81,7 +81,7 @@ func (d *drainWaiter) run(ctx context.Context) error {
 func (d *drainWaiter) waitForVolumes(ctx context.Context, deadline time.Time) error {
 	for said := ""; ; {
 		all, err := d.brain.Volumes(ctx)
-		all = slices.DeleteFunc(all, func(v app.VolumeStatus) bool { return v.Cell != d.cell || !v.Policy.Snapshots })
+		all = slices.DeleteFunc(all, func(v app.VolumeStatus) bool { return v.Cell != d.cell || (!v.Policy.Snapshots && !v.Leaving) })
 		i := slices.IndexFunc(all, func(v app.VolumeStatus) bool { // a new leader may not have the cell's report yet
 			return v.Leaving || (v.Provisioned && v.Image == nil && v.Problem == "" && v.State != app.VolumeLost && !v.CellUnavailable)
 		})

@@ -195,8 +195,10 @@ func (s *volumesSet) report(v app.VolumeStatus) {
 		s.st.Warn("%s: %s", key, v.Problem)
 	case pending != "":
 		s.st.Success(key, "%s should have %s, and %s.", key, v.Policy, pending)
-	case !v.Policy.Snapshots:
+	case v.Policy == app.VolumePolicy{}:
 		s.st.Success(key, "%s is a plain directory.", key)
+	case !v.Policy.Snapshots: // in a fork
+		s.st.Success(key, "%s has a limit of %s.", key, human.ExactSize(int64(v.Policy.SizeMB)))
 	default:
 		s.st.Success(key, "%s has %s.", key, v.Policy)
 	}

@@ -30,6 +30,7 @@ type Planner struct {
 
 	hasSnapshots   func(cell string) bool // see SetSnapshotCells
 	needsSnapshots func(spec *app.App, index int) bool
+	forks          *app.ForkIndex // may be nil
 
 	capacity *clusterCapacity
 	planState

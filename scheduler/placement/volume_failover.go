@@ -41,6 +41,8 @@ func (g VolumeGroup) newestSet(cell string) (newest snapshotSet) {
 			case s != nil && s.Name == v.Base:
 			case s == nil || s.Kind == app.SnapshotStranded || s.Kind == app.SnapshotReplaced:
 				whole = false
+			case s.Kind == app.SnapshotFork: // a fork that has failed may have taken them at different moments
+				whole = false
 			case s.Epoch != v.Epoch:
 				set.ofEpoch = false
 			}
