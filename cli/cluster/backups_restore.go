@@ -240,6 +240,7 @@ func RestoreLostVolumes(ctx context.Context, st *cmdutil.Streams, c *client.Clie
 		st.Info("No volume is lost.")
 		return nil
 	}
+	lost = withoutForks(ctx, st, c, lost)
 
 	var t cmdutil.Table
 	t.Header("Volume", "Was on", "Backup from", "Goes to")
@@ -277,4 +278,22 @@ func RestoreLostVolumes(ctx context.Context, st *cmdutil.Streams, c *client.Clie
 	}
 
 	return b.Outcome(len(lost))
+}
+
+// withoutForks leaves out the lost volumes of forks, with a warning. They have no backups, which mustn't fail the restore of the rest.
+func withoutForks(ctx context.Context, st *cmdutil.Streams, c *client.Client, lost []app.LostVolume) (rest []app.LostVolume) {
+	var forks []app.ForkStatus
+	if slices.ContainsFunc(lost, func(l app.LostVolume) bool { return l.Problem != "" }) {
+		forks, _ = c.Forks(ctx) // without the list, their volumes are reported like any without a backup
+	}
+
+	for _, l := range lost {
+		project := app.ProjectOf(l.Volume.Owner())
+		if slices.ContainsFunc(forks, func(f app.ForkStatus) bool { return f.Name == project }) {
+			st.Warn("volume %s is lost, and forks have no backups: '%s fork refresh %s' gives it new data", l.Volume.VolumeKey, st.Program, project)
+		} else {
+			rest = append(rest, l)
+		}
+	}
+	return rest
 }

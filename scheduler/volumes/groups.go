@@ -167,7 +167,8 @@ func (s *State) isManaged(v app.StoredVolume) bool {
 			return true
 		}
 	}
-	return v.DropSnapshots || v.Epoch > 0 || len(v.Copies)+len(v.Witnesses)+len(v.Handover.FormerCopies) > 0 || s.Policy(v) != app.VolumePolicy{}
+	hasOtherCells := len(v.Copies)+len(v.Witnesses)+len(v.Handover.FormerCopies) > 0
+	return v.DropSnapshots || v.Epoch > 0 || hasOtherCells || s.Policy(v) != app.VolumePolicy{}
 }
 
 // observedVolume returns v with the reports about it. The result is only valid while the caller holds Mu.

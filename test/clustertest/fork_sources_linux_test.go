@@ -193,3 +193,42 @@ func testForkDataStopsFirstOnAFullDisk(t *testing.T) {
 		t.Errorf("the parent was restarted, or the fork has crashed: %+v", in)
 	}
 }
+
+func TestForkDataIsRefreshedAfterALoss(t *testing.T) {
+	clustertest.Virtual(t, testForkDataIsRefreshedAfterALoss)
+}
+
+func testForkDataIsRefreshedAfterALoss(t *testing.T) {
+	f := newForkFarm(t)
+	f.addCell("b")
+	f.addApp("db", "", app.VolumeSettings{Copies: new(1)}, "data:/data:shared")
+	f.write("data.shop", "rows")
+	f.fork("one", app.ForkSource{})
+	lost := f.cells[f.volume("data.one").Cell]
+	lost.PowerOff()
+	time.Sleep(time.Minute)
+
+	must(f.RefreshFork(t.Context(), "one", app.ForkSource{}))(t)
+	f.ready("one")
+	lost.Start()
+	f.awaitOnDisks("*/mnt/forks/*", 1)
+	f.expect("data.one", "rows")
+}
+
+func TestForkDataOutlastsARestoredBrain(t *testing.T) {
+	clustertest.Virtual(t, testForkDataOutlastsARestoredBrain)
+}
+
+func testForkDataOutlastsARestoredBrain(t *testing.T) {
+	f := newForkFarm(t)
+	f.addApp("db", "", app.VolumeSettings{Snapshots: new(true)}, "data:/data:shared")
+	saved := f.Backup()
+	f.fork("one", app.ForkSource{})
+	f.write("data.one", "own")
+
+	f.Brain.Stop()
+	f.Restore(saved)
+	f.Brain.Start()
+	time.Sleep(time.Minute)
+	f.expect("data.one", "own")
+}

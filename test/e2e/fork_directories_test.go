@@ -13,7 +13,8 @@ import (
 func TestForkOfMountedDirectories(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	prepare := exec.Command("sh", "-ec", `chmod 755 . ..; mkdir -p shop/data host; echo conf >shop/app.conf; echo phrase for the backups >phrase
+	prepare := exec.Command("sh", "-ec", `chmod 755 . ..; mkdir -p shop/data host; echo conf >shop/app.conf
+		echo phrase for the backups >phrase
 		touch shop/data/own shop/data/other host/root; ln shop/data/own shop/data/link
 		chown -R 1000:1001 shop; chown 33:33 shop/data/other; chown 65534:65534 host`)
 	prepare.Dir = dir
@@ -27,6 +28,7 @@ services:
     image: 10.99.0.1:5000/box:1
     command: sleep 1d
     init: true
+    user: "0:0"
     volumes: ["./data:/m/data", "./app.conf:/m/app.conf:ro", "` + dir + `/host:/m/host", "rows:/m/rows"]
   owner:
     image: 10.99.0.1:5000/box:1
