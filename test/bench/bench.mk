@@ -1,7 +1,7 @@
 # Included from the top Makefile. The benchmarks install their peers from Debian, among them Docker, nginx and HAProxy.
 
 .PHONY: bench
-bench: bench-start bench-images bench-network bench-logs bench-router bench-scheduler bench-scale bench-failover bench-compose bench-deploy bench-volumes bench-backups bench-sleep ## run all benchmarks
+bench: bench-start bench-images bench-network bench-logs bench-router bench-scheduler bench-scale bench-failover bench-compose bench-deploy bench-volumes bench-backups bench-sleep bench-forks ## run all benchmarks
 
 # An older revision to compare with: make bench-router BASE=8863a4f7
 BASE_DIR = $(CACHE)/base/$(BASE)
@@ -105,6 +105,13 @@ bench-sleep: build $(SLEEPERS) $(OLDER) ## memory and CPU time of sleeping apps,
 	@$(call apt,postgresql busybox-static)
 	$(GO) build -o bin/bench-sleep ./test/bench/sleep
 	@bin/bench-sleep -layer $(SLEEPERS) -base $(OLDER) $(ARGS)
+
+# A quick run: make bench-forks MB=100 FORKS=3 ROUNDS=1
+.PHONY: bench-forks
+bench-forks: build ## time, disk and memory of forks of PostgreSQL, beside dump and restore; turns on a swap file for a moment
+	@$(call apt,btrfs-progs postgresql busybox-static python3-flask python3-gunicorn python3-psycopg2 python3-pkg-resources)
+	$(GO) build -o bin/bench-forks ./test/bench/forks
+	@bin/bench-forks $(if $(MB),-mb $(MB)) $(if $(FORKS),-forks $(FORKS)) $(if $(ROUNDS),-rounds $(ROUNDS))
 
 # The router's peers. Debian starts what it installs: that is undone, because
 # they want port 80.

@@ -19,7 +19,7 @@ const postgresEntrypoint = `set -e
 case $1 in -*) set -- postgres "$@" ;; postgres) ;; *) exec "$@" ;; esac
 if [ $(id -u) = 0 ]; then
 	mkdir -p $PGDATA /var/run/postgresql
-	chown -R postgres $PGDATA /var/run/postgresql
+	find $PGDATA /var/run/postgresql ! -user postgres -exec chown postgres {} +
 	exec start-stop-daemon -S -c postgres -p /none -x $0 -- "$@"
 fi
 if [ ! -s $PGDATA/PG_VERSION ]; then
@@ -99,9 +99,13 @@ func (h *hostImage) serve(script, port, volume string, env ...string) {
 }
 
 func (h *hostImage) addPostgres(bin, major string) {
-	for _, name := range strings.Fields("initdb psql pg_isready pg_dump pg_dumpall pg_restore ../lib/plpgsql.so ../lib/dict_snowball.so") {
+	for _, name := range strings.Fields("initdb psql pg_isready pg_dump pg_dumpall pg_restore") {
 		h.programs = append(h.programs, bin+name)
 	}
+	for _, name := range strings.Fields("plpgsql dict_snowball libpqwalreceiver pgoutput") {
+		h.programs = append(h.programs, bin+"../lib/"+name+".so")
+	}
+
 	h.trees = []string{"/usr/share/postgresql/" + major, "/usr/share/zoneinfo/UTC"}
 	if !strings.HasPrefix(bin, "/usr/") { // from conda-forge
 		h.trees, _ = filepath.Glob(bin + "../share/*.*")

@@ -74,11 +74,11 @@ func (o options) has(part string) bool { return slices.Contains(strings.Split(o.
 
 // run measures the real programs and then the requests, and goes on if the first fails.
 func (o options) run(ctx context.Context, r *result) (err error) {
-	swap, err := claimSwapFile()
+	swap, err := lab.ClaimSwapFile()
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, swap.remove()) }() // after the apps, or their memory would be read back first
+	defer func() { err = errors.Join(err, swap.Remove()) }() // after the apps, or their memory would be read back first
 
 	if o.has("thaw") || o.has("wake") || o.has("memory") || o.has("cpu") {
 		err = withMachine(binary, func(m *machine) error { return o.measurePrograms(ctx, m, swap, r) })
@@ -90,7 +90,7 @@ func (o options) run(ctx context.Context, r *result) (err error) {
 }
 
 // measurePrograms runs the parts that need the real programs, which take long to create.
-func (o options) measurePrograms(ctx context.Context, m *machine, swap swapFile, r *result) error {
+func (o options) measurePrograms(ctx context.Context, m *machine, swap lab.SwapFile, r *result) error {
 	if !o.has("memory") && !o.has("cpu") {
 		o.apps = len(programs)
 	}
@@ -114,7 +114,7 @@ func (o options) measurePrograms(ctx context.Context, m *machine, swap swapFile,
 	}
 
 	if o.has("wake") || o.has("memory") || o.has("cpu") {
-		if err := swap.turnOn(); err != nil {
+		if err := swap.TurnOn(); err != nil {
 			return err
 		}
 	}

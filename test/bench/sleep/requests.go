@@ -100,7 +100,7 @@ func (m *machine) race(ctx context.Context, t target, sum *tally) error {
 		return err
 	}
 
-	dir, v2, err := cgroup("freezer", in.GUID)
+	dir, v2, err := lab.Cgroup("freezer", in.GUID)
 	if err != nil {
 		return err
 	}
