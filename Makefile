@@ -459,6 +459,12 @@ backup-soak: ## BACKUPS (default 200) backups of a volume whose files keep chang
 	@$(call apt,restic e2fsprogs)
 	cd cells/backup && BACKUPS=$(BACKUPS) $(GO) test -exec 'unshare --mount' -count=1 -timeout 0 -v -run '^TestBackupsOfAChangingVolume$$'
 
+.PHONY: fork-soak
+fork-soak: FORKS = 20
+fork-soak: build build/e2e.test ## FORKS (default 20) forks of four databases under writes; each must have all that was acknowledged
+	@$(call apt,$(TEST_PACKAGES) $(LONG_TEST_PACKAGES))
+	LATTICE_TEST_FORKS=$(FORKS) $(E2E) -test.v -test.run '^TestForksOfDatabases$$'
+
 .PHONY: volume-soak
 volume-soak: FAULTS = 1000
 volume-soak: ## FAULTS (default 1000) random cuts, kills and power losses under volumes that fail over, CLUSTERS at a time; SEED repeats the choices
