@@ -86,6 +86,9 @@ func (e *Engine) StartAndAwait(ctx context.Context, p ProjectContents) error {
 
 	atOnce := func(_, _ *app.App) bool { return false }
 	return inOrder(ctx, p.Apps, atOnce, func(s app.Status) error {
+		if s.App.Stopped && !s.App.Compose { // its start has waited already, which takes seconds without a health check
+			return nil
+		}
 		_, err := e.AwaitReady(ctx, s.App.Name, s)
 		return err
 	})
