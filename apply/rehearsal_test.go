@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"lattice/app"
+	"lattice/app/fork"
 )
 
 func TestWhichForksARehearsalReplaces(t *testing.T) {
@@ -24,5 +25,27 @@ func TestWhichForksARehearsalReplaces(t *testing.T) {
 		if isReplacedBy(f, "shop", 3, releases) != c.byRelease || isReplacedBy(f, "shop", 0, releases) != c.byUpdate {
 			t.Errorf("want %+v", c)
 		}
+	}
+}
+
+func TestAForksVariablesKeepItsBuiltImage(t *testing.T) {
+	f, err := Load(t.Context(), Source{Dir: forkCheckout(t, "", "compose.override.yaml", "services: {web: {image: !reset null, build: .}}")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	first, err := Plan(f, State{}, Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	p := app.Project{Name: "staging", Fork: &app.Fork{Parent: "shop"}}
+	web, _ := fork.Derive(p, first.Steps[0].Want)
+	source := first.Source()
+	source.Apps[web.Name] = source.Apps["web.shop"]
+	if f, err = LoadStored(t.Context(), p.Name, source, app.ProjectVariables{}, []app.Status{{App: web}}); err != nil {
+		t.Fatal(err)
+	}
+	if !f.keepsCurrentImage(f.specs[0].App) {
+		t.Error("the fork would get whatever its parent has built since the last deploy")
 	}
 }

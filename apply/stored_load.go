@@ -9,6 +9,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/app/fork"
 	"lattice/apply/compose"
 	"lattice/apply/manifest"
 	"lattice/internal/safefs"
@@ -226,7 +227,9 @@ func (f *Files) keepsCurrentImage(a app.App) bool {
 		return false
 	}
 	have := f.source.again.live[a.Name]
-	return have.ComposeImage() == a.ComposeImage()
+	isNamedAfter := func(project string, a app.App) bool { return a.ComposeImage() == fork.BuiltImage(project, a) }
+	isRenamed := f.Compose.Files != nil && isNamedAfter(f.Compose.Files.Name, a) && isNamedAfter(f.source.Project, have) // in a fork
+	return isRenamed || have.ComposeImage() == a.ComposeImage()
 }
 
 // imageTags returns the tags for an app of the files. have is the app so far.
