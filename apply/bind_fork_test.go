@@ -38,6 +38,10 @@ func stateOfFork(t *testing.T, dir string, at time.Time, skip ...string) State {
 		v := app.Volume{Source: bind.Source, ReadOnly: bind.ReadOnly, Grant: app.Grant{Dir: dir, File: isFile(bind.Source)}}
 		mountBind(&parent, bind, mounting{cell: "a", volumes: map[bool]app.Volume{bind.ReadOnly: v}})
 	}
+	return stateAfterFork(parent, at, skip)
+}
+
+func stateAfterFork(parent app.App, at time.Time, skip []string) State {
 	parent.Declared = app.Declare(parent)
 
 	p := app.Project{Name: "staging", Fork: &app.Fork{Parent: "shop", DataAt: at}}
@@ -125,5 +129,24 @@ func TestOtherProjectsDontFindTheVolumesOfAFork(t *testing.T) {
 		if source, exists := externalVolume(state.volumesFor(project), name, name, project); exists {
 			t.Errorf("%s finds %s", project, source)
 		}
+	}
+}
+
+func TestAForkFindsConvertedDirectoriesAndNFS(t *testing.T) {
+	const nfs = `volumes: {nas: {driver_opts: {type: nfs, o: addr=nas, device: ":/media"}}}`
+	dir := forkCheckout(t, "./data:/data, /srv/db:/db, nas:/nas", "data/db", "outdated rows", "compose.override.yaml", nfs)
+	f, err := Load(t.Context(), Source{Dir: dir})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	parent := f.specs[0].App
+	parent.ApplySet = "shop"
+	parent.Volumes[0].CopyOf = "./data"
+	parent.Volumes[0].ComposeName = app.Conversion{Name: "./data"}.ComposeName()
+	ofHost := app.Conversions{{Name: "/srv/db", Cell: "a", Volume: app.VolumeKey{Name: "host_db", Project: "shop"}}}
+	parent.Volumes = ofHost.Apply("shop", parent.Volumes)
+	if s := planForFork(t, dir, stateAfterFork(parent, time.Now(), nil)); s.Action != Keep {
+		t.Errorf("got the changes %v", s.Changes)
 	}
 }

@@ -54,6 +54,7 @@ type ComposeProject struct {
 	Files *compose.Project
 
 	reader *safefs.Reader // that has read Files
+	target string         // see Source.target
 }
 
 // Has reports whether the files define an app or task in their active profiles. Without files, Has reports whether the
@@ -124,7 +125,7 @@ func (src *Source) openFiles(ctx context.Context) (ComposeProject, error) {
 	if name == app.DefaultProject {
 		keepVolumes(p.Specs, p.Name)
 	}
-	return ComposeProject{Name: name, Dir: dir, Files: &p, reader: src.reader}, nil
+	return ComposeProject{Name: name, Dir: dir, Files: &p, reader: src.reader, target: src.target()}, nil
 }
 
 // LoadConfig reads the Compose project of src for 'compose config'.

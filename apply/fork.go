@@ -56,8 +56,10 @@ func (f *Files) forks(state State) []app.Project {
 // enterForks adapts the files as a whole to the forks that they are for. Plan does that for each app.
 func (f *Files) enterForks(ctx context.Context, state State) error {
 	target := state.project(f.source.target())
-	if err := f.checkTarget(target); err != nil {
-		return err
+	for _, s := range f.specs {
+		if err := checkTarget(target, app.ProjectOf(s.App.Name)); err != nil {
+			return err
+		}
 	}
 
 	f.logDrains = slices.DeleteFunc(f.logDrains, func(drain app.LogDrain) bool {
@@ -87,17 +89,28 @@ func (f *Files) enterForks(ctx context.Context, state State) error {
 	return nil
 }
 
-// checkTarget returns a Failure if the user works in a fork, and the files would change its parent.
-func (f *Files) checkTarget(target app.Project) error {
-	for _, s := range f.specs {
-		if project := app.ProjectOf(s.App.Name); target.Fork != nil && project == target.Fork.Parent {
-			return &Failure{
-				Kind: BadInput, Err: fmt.Errorf("your project is the fork %s, but the files would change its parent %s", target.Name, project),
-				Hint: fmt.Sprintf("add --project %s or --project %s", target.Name, project),
-			}
-		}
+// checkTarget returns a Failure if the user works in a fork, and the project that the files name is its parent.
+func checkTarget(target app.Project, project string) error {
+	if target.Fork == nil || project != target.Fork.Parent {
+		return nil
 	}
-	return nil
+	return &Failure{
+		Kind: BadInput, Err: fmt.Errorf("your project is the fork %s, but the files would change its parent %s", target.Name, project),
+		Hint: fmt.Sprintf("add --project %s or --project %s", target.Name, project),
+	}
+}
+
+// checkComposeTarget is checkTarget for callers that have no State.
+func (e *Engine) checkComposeTarget(ctx context.Context, p ComposeProject) error {
+	if p.target == "" || p.target == p.Name {
+		return nil
+	}
+
+	projects, err := e.Brain.Projects(ctx)
+	if err != nil {
+		return fmt.Errorf("list the projects: %w", err)
+	}
+	return checkTarget(State{Projects: projects}.project(p.target), p.Name)
 }
 
 // adapt returns an app of the files as it may run in its project, and records what that leaves out.

@@ -138,7 +138,7 @@ func outlastsService(v app.StoredVolume, a app.App) bool {
 func (s *State) withMountsRecorded(put []app.StoredVolume, apps ...app.App) []app.StoredVolume {
 	for _, a := range apps {
 		for _, m := range a.Volumes {
-			if m.ComposeName == "" && m.Files == "" {
+			if m.ComposeName == "" && m.Files == "" && m.CopyOf == "" {
 				continue
 			}
 

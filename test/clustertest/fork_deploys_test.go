@@ -146,6 +146,9 @@ services:
 	if _, err := w.engine.Prepare(t.Context(), must(apply.Load(t.Context(), src))(t), apply.Options{}); err == nil {
 		t.Error("a user who works in the fork can deploy to its parent by accident")
 	}
+	if w.engine.Down(t.Context(), must(apply.OpenProject(t.Context(), src))(t), apply.DownOptions{Volumes: true}) == nil {
+		t.Error("a user who works in the fork can take its parent down by accident")
+	}
 
 	src.Project = "staging"
 	for range 2 { // the second time, only the parent has volumes with these names

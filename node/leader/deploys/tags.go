@@ -1,6 +1,7 @@
 package deploys
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -51,6 +52,7 @@ func (r *Runner) trackTag(ctx context.Context, t api.TagName, change func() erro
 // trackBuiltImage records the tags in the cluster's registry that have moved to an image, if the release of ctx has built
 // it. A build pushes by itself, so its digest is only known when the release uses the image.
 func (r *Runner) trackBuiltImage(ctx context.Context, project, image string) error {
+	project = cmp.Or(app.PrincipalFromContext(ctx).DeployRights().Project, project) // the fork of a rehearsal uses the image first
 	name, digest, isPinned := strings.Cut(image, "@")
 	repo := clusterRepo(name)
 	id := releaseID(ctx, project)
