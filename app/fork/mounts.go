@@ -161,10 +161,10 @@ func (c *confinement) mounts() {
 			c.leaveOut("the mount %s", d)
 			continue
 		case d.Kind != app.DataVolume:
-			c.leaveOut("the original %s", d)
+			c.leaveOutOriginal(d)
 			v = c.copyOf(d)
 		case v.Shared && d.Volume.Project != c.project.Name:
-			c.leaveOut("the original volume %s", d.Volume)
+			c.leaveOutOriginal(d)
 			v.Source = volumeFor(c.project, d).Name
 		}
 
@@ -179,6 +179,11 @@ func (c *confinement) mounts() {
 	}
 	c.app.Volumes = volumes
 	c.keepSizeLimits()
+}
+
+func (c *confinement) leaveOutOriginal(d app.Data) {
+	name, _ := app.SplitName(c.app.Name)
+	c.leftOut = append(c.leftOut, name+"'s access to "+d.String()+" itself (a fork has its own volume instead)")
 }
 
 // copyOf returns the mount of the fork's copy of a directory or file. Without a copy, the volume starts empty.

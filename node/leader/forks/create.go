@@ -166,8 +166,10 @@ func (o order) derive() (apps []app.App, leftOut []string) {
 	return apps, leftOut
 }
 
+// scrubCommands returns none for a fork without data. But even that gets single files, and a writable one may be a database.
 func (o order) scrubCommands() []app.AppCommand {
-	if !o.project.Fork.Source.HasData() {
+	mayBeData := func(d app.ForkedData) bool { return d.File && d.From.Writable() }
+	if f := o.project.Fork; !f.Source.HasData() && !slices.ContainsFunc(f.Data, mayBeData) {
 		return nil
 	}
 	return o.parent.Forks.Scrub
@@ -433,7 +435,7 @@ func (m *Manager) checkRefresh(name string, seen *app.Fork) error {
 	case !seen.IsSettled() || isDeploying || m.cfg.Scheduler.Project(name).Fork != seen:
 		return app.Conflict("the fork %s is being changed: try again when that has ended", name)
 	case !rec.Complete:
-		return app.Conflict("the fork %s was never created: try again with 'ltc fork %s %[1]s'", name, seen.Parent)
+		return app.Conflict("the fork %s was never created: try again with 'ltc fork add %s %[1]s'", name, seen.Parent)
 	}
 	return nil
 }
