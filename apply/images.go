@@ -13,6 +13,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/app/fork"
 	"lattice/apply/manifest"
 )
 
@@ -122,7 +123,7 @@ func (e *Engine) provideImages(ctx context.Context, f *Files, steps []Step, stat
 	specs := slices.DeleteFunc(slices.Clone(f.specs), func(s manifest.Spec) bool {
 		return f.keepsCurrentImage(s.App) || !slices.ContainsFunc(steps, func(step Step) bool { return step.App == s.App.Name })
 	})
-	specs = withHookImages(specs)
+	specs = withHookImages(withParentsNames(specs, *state))
 	if state.Images, err = e.knownTags(ctx, specs); err != nil || o.Preview {
 		return err
 	}
@@ -162,6 +163,19 @@ func (e *Engine) provideImages(ctx context.Context, f *Files, steps []Step, stat
 		}
 	}
 	return nil
+}
+
+// withParentsNames lets an image that is named after a fork also have the name that it has in the parent, by which other services of the
+// same files refer to it. It modifies specs, but not their builds.
+func withParentsNames(specs []manifest.Spec, state State) []manifest.Spec {
+	for i, s := range specs {
+		p := state.project(app.ProjectOf(s.App.Name))
+		if p.Fork != nil && s.Build != nil && slices.Contains(s.Build.Tags, fork.BuiltImage(p.Name, s.App)) {
+			specs[i].Build = new(*s.Build)
+			specs[i].Build.Tags = append(slices.Clip(s.Build.Tags), fork.BuiltImage(p.Fork.Parent, s.App))
+		}
+	}
+	return specs
 }
 
 // tagOldBuilds gives the project tags for the images that were built for its services before 0.2.0, and updates tags. Otherwise
@@ -220,6 +234,11 @@ func (e *Engine) pullDue(
 	for _, s := range specs {
 		t := tagOf(s)
 		buildable[t] = buildable[t] || s.Build != nil
+		if s.Build != nil && len(s.Build.Tags) > 1 {
+			for _, name := range s.Build.Tags[1:] {
+				buildable[api.TagName{Project: t.Project, Name: name}] = true
+			}
+		}
 		kept[t] = kept[t] || (tags[t].Image == "" && keepsImage(s, live[s.App.Name]))
 	}
 

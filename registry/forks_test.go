@@ -119,3 +119,16 @@ func TestForksShareTheImageQuota(t *testing.T) {
 	must(t, b.Purge(t.Context(), "two"))
 	b.wantImage(t, "cluster/two/web", dgst)
 }
+
+func TestEditorsOfAForkGetTheAdminsBuildsThatItRuns(t *testing.T) {
+	b := newBrain(t, t.TempDir())
+	built := b.build(asUser(t, "root"), t, "shop-web", "shop", "shop-web")
+	b.forkShop(t, "staging", app.ForkSource{})
+
+	for user, want := range map[string]string{"web.shop": "", "web.staging": built} {
+		b.inUse[registry.ImageKey("cluster/shop-web", built)] = []string{user}
+		if got := b.tag(asUser(t, "ann", "staging"), t, "staging", "staging-web"); got != want {
+			t.Errorf("while %s runs it: got %q, want %q", user, got, want)
+		}
+	}
+}

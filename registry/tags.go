@@ -38,9 +38,13 @@ func (t projectTag) imageKey() string { return t.Repo + "@" + t.Digest }
 func (t projectTag) isBuilt() bool    { return !isCache(t.Repo) }
 
 // isFor reports whether a user gets the tag. An admin doesn't get images that others have built: under a name such as
-// postgres, such an image would run with all the access to the machine that the admin gives to the real image.
-func (t projectTag) isFor(who app.Principal, user string) bool {
-	hasAccess := who.HasRepo(t.Repo) || (t.Inherited && who.MayPull(t.Repo))
+// postgres, such an image would run with all the access to the machine that the admin gives to the real image. Whoever has built an
+// image that a fork runs, its editors get the tag, so that they can deploy the same files again. inUse is Config.InUse.
+func (t projectTag) isFor(who app.Principal, user string, inUse func() map[string][]string) bool {
+	hasAccess := who.HasRepo(t.Repo)
+	if t.Inherited && t.isBuilt() && !hasAccess {
+		hasAccess = who.MayPull(t.Repo) || anyInProject(inUse()[t.imageKey()], t.Project)
+	}
 	return !t.isBuilt() || (hasAccess && ((!who.IsAdmin() && (!who.DeployRights().OfAdmin || t.By == user)) || !t.Restricted))
 }
 
@@ -144,10 +148,12 @@ func (r *Registry) visibleTags(ctx context.Context, project string) map[string]p
 	who := app.PrincipalFromContext(ctx)
 	user := app.ActorFromContext(ctx)
 	found := map[string]projectTag{}
+	inUse := sync.OnceValue(r.cfg.InUse)
 	for _, t := range r.tags.All() {
 		have, has := found[t.Name]
 		lent := t.isOwnBuildOf(who) && who.HasProject(t.Project) && !r.isFork(t.Project)
-		if t.isFor(who, user) && (t.Project == project || (lent && (!has || (have.Project != project && t.At.After(have.At))))) {
+		isNewest := !has || (have.Project != project && t.At.After(have.At))
+		if (t.Project == project || (lent && isNewest)) && t.isFor(who, user, inUse) {
 			found[t.Name] = t
 		}
 	}
