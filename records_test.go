@@ -200,6 +200,10 @@ var allRights = map[string]string{
 	"node/leader/forks/remove.go": "an accepted removal is finished, also if its user leaves",
 	"node/leader/forks/serve.go":  "cleans up after forks that have failed",
 
+	"node/leader/drills/drills.go":   "it lists all drills for alerts, which are filtered by project",
+	"node/leader/drills/run.go":      "a drill that only admins can change belongs to the cluster, like their backup plans",
+	"node/leader/previews/follow.go": "a preview ends with its branch, also if its user has left",
+
 	"app/ownership/claim.go":      "it checks names that a project already has, and those of adopted apps",
 	"auth/access/users.go":        "it identifies the admin token",
 	"node/brain/metrics.go":       "the port for metrics shows all projects",

@@ -1,7 +1,7 @@
 // Package previews gives branches their forks: those of a followed repository (follow.go), those that are pushed, and those that CI names.
 //
 // A preview is the fork that has the purpose preview and the name of the branch in its record, whatever its project is called. While
-// the brain knows the branch, the preview has a row here and ends with that branch. Any other preview expires. The decisions are in plan.go.
+// the brain knows the branch, the preview has a row here and ends with that branch. Any other preview expires. plan.go has the decisions.
 package previews
 
 import (
