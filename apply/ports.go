@@ -76,7 +76,8 @@ func (d *Deployment) fitPorts(a *app.App, have app.App, state State) {
 		case r.PerInstance:
 			// The file names no port that it could miss, and the service has a URL.
 			err := state.refusal(a.Name, app.PermissionPorts, "ports of the routers")
-			if err != nil && r.ExternalPort == 0 && !slices.Contains(have.PortRoutes, r) {
+			isFork := state.project(app.ProjectOf(a.Name)).Fork != nil // no permission would help
+			if err != nil && r.ExternalPort == 0 && !slices.Contains(have.PortRoutes, r) && !isFork {
 				note("port %d is not published, because %v", r.Port, err)
 				parts = nil
 			}

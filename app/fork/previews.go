@@ -35,6 +35,6 @@ func CheckNewPreview(p, parent app.Project, projects []app.Project) error {
 
 // TooManyPreviews returns the ErrConflict for a preview beyond the limit of parent.
 func TooManyPreviews(parent app.Project) error {
-	return app.Conflict("%s has reached its limit for previews, which is %d: remove one with 'ltc preview remove %[1]s BRANCH', "+
-		"or allow more with 'ltc preview enable %[1]s --max N'", parent.Name, parent.Forks.Previews.Limit())
+	return app.Conflict("%s has reached its limit for previews, which is %d: remove one with 'ltc fork preview remove %[1]s BRANCH', "+
+		"or allow more with 'ltc fork preview enable %[1]s --max N'", parent.Name, parent.Forks.Previews.Limit())
 }

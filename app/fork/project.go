@@ -55,7 +55,7 @@ func CheckSettings(before, p, parent app.Project) error {
 		return Refusal(p, "forks")
 	case p.Fork.Purpose == app.ForkDrill && (p.Egress == nil || len(p.Egress.Allow) > 0):
 		return app.Forbidden("%s is a drill, and can't have outgoing connections: make a fork of your own with "+
-			"'ltc fork %s NAME --backup latest'", p.Name, p.Fork.Parent)
+			"'ltc fork add %s NAME --backup latest'", p.Name, p.Fork.Parent)
 	case p.Egress == nil || reflect.DeepEqual(before.Egress, p.Egress):
 		return nil
 	}

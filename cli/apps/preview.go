@@ -99,7 +99,7 @@ func newPreviewDisable(st *cmdutil.Streams) *cobra.Command {
 			if _, err := c.ChangeForkSettings(ctx, args[0], app.ForkSettingsChange{Previews: &app.PreviewSettings{}}); err != nil {
 				return err
 			}
-			st.Success(args[0], "Previews of %s are off. Existing ones expire in 7 days; '%s preview remove %[1]s BRANCH' removes one now.",
+			st.Success(args[0], "Previews of %s are off. Existing ones expire in 7 days; '%s fork preview remove %[1]s BRANCH' removes one now.",
 				args[0], st.Program)
 			return nil
 		}),
@@ -121,7 +121,7 @@ func newPreviewList(st *cmdutil.Streams) *cobra.Command {
 			return fmt.Errorf("list the previews: %w", err)
 		}
 
-		none := "No previews. Turn them on: " + st.Program + " preview enable PROJECT PATTERN"
+		none := "No previews. Turn them on: " + st.Program + " fork preview enable PROJECT PATTERN"
 		err = cmdutil.PrintList(st, *out, all, func(p app.Preview) string { return p.Branch }, previewsTable, none)
 		for i, p := range all {
 			isRepeated := slices.ContainsFunc(all[:i], func(other app.Preview) bool { return other.Problem == p.Problem })

@@ -137,7 +137,7 @@ func TestPreviewsOfPushedBranches(t *testing.T) {
 	ann := newPusher(t, c, addUser(t, c, "editor", "shop").Client)
 	ann.must("git remote add lattice ssh://git@" + net.JoinHostPort(host, fmt.Sprint(must(c.Info(t.Context()))(t).SSH.Port)) + "/shop")
 	ann.commit("one", ", site: {image: cluster/shop/test, ports: [8080]}")
-	ann.fails("git push lattice HEAD:refs/heads/cart", "ltc preview enable")
+	ann.fails("git push lattice HEAD:refs/heads/cart", "preview enable")
 
 	setPreviews(t, c, app.PreviewSettings{Branches: []string{"*"}, Max: 1})
 	out := ann.must("git checkout -qb cart; git push lattice cart")

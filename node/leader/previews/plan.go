@@ -121,7 +121,7 @@ func (s situation) checkRequest(branch string) error {
 		return app.Invalid("%s is a branch for production, and can't have a preview: choose another branch", branch)
 	case s.isFollowed(branch):
 		return app.Conflict("the preview of %s comes from the repository that %s follows: push there, or choose other branches with "+
-			"'ltc preview enable %[2]s PATTERN'", branch, s.parent.Name)
+			"'ltc fork preview enable %[2]s PATTERN'", branch, s.parent.Name)
 	}
 	return nil
 }

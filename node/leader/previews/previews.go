@@ -125,7 +125,7 @@ func (s *Set) Provide(ctx context.Context, project string, r app.PreviewRequest)
 		return app.Preview{}, fmt.Errorf("project %.100q %w: choose one of those in 'ltc project list'", project, app.ErrNotFound)
 	case r.NeedsApps && !now.parent.Forks.Previews.Data:
 		return app.Preview{}, app.Invalid("previews don't get the release of %s, because that has its secrets: "+
-			"deploy a directory instead, or allow it with 'ltc preview enable %[1]s --data'", project)
+			"deploy a directory instead, or allow it with 'ltc fork preview enable %[1]s --data'", project)
 	}
 
 	f, err := s.provideFork(ctx, now, r.Branch, ttl)

@@ -91,7 +91,7 @@ func chooseUpdate(updates []string, hasMain func() bool) (branch, commit string,
 
 	return "", "", fmt.Errorf("%w, because only main is deployed, or master if there is no main: "+
 		"to deploy something else, run 'git push lattice %s:refs/heads/main'\n"+
-		"To give other branches previews, run 'ltc preview enable PROJECT PATTERN'", errNothingDeployed, other)
+		"To give other branches previews, run 'ltc fork preview enable PROJECT PATTERN'", errNothingDeployed, other)
 }
 
 func isZero(hash string) bool { return strings.Trim(hash, "0") == "" }
