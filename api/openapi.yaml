@@ -3657,14 +3657,30 @@ paths:
       security:
         - token: []
       parameters:
+        - name: branch
+          in: query
+          description: Refuse the deploy unless the project is the preview of this branch.
+          schema: {type: string}
         - name: compose
           in: query
           description: The files are a Compose project, which gets a project of its own unless `name` has one.
           schema: {type: boolean}
+        - name: image
+          in: query
+          description: 'APP=IMAGE: give an app of a preview this image instead of the one in the files.'
+          schema: {type: array, items: {type: string}}
         - name: name
           in: query
           description: NAME or PROJECT/NAME, as at the end of the URL of a Git remote.
           schema: {type: string}
+        - name: no_files
+          in: query
+          description: Ignore the files, and only change the images of a preview's apps.
+          schema: {type: boolean}
+        - name: rehearse
+          in: query
+          description: Try the deploy on a fork first. The default is the project's setting.
+          schema: {type: boolean}
         - name: reset
           in: query
           description: Undo the settings that were made by hand.
@@ -3962,6 +3978,319 @@ paths:
       responses:
         "204":
           description: The log drain was removed.
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /forks:
+    get:
+      tags: [forks]
+      operationId: listForks
+      summary: List the forks, including previews, rehearsals and drills
+      description: For viewers, editors and admins.
+      x-role: viewer
+      security:
+        - token: []
+      responses:
+        "200":
+          description: The forks, sorted by name.
+          content:
+            application/json:
+              schema: {type: array, items: {$ref: '#/components/schemas/ForkStatus'}}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+  /projects/{name}/forks:
+    post:
+      tags: [forks]
+      operationId: createFork
+      summary: Fork a project
+      description: For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+      parameters:
+        - name: name
+          in: path
+          required: true
+          description: The project's name.
+          schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ForkRequest'}
+      responses:
+        "202":
+          description: The fork, which is created in the background until it is ready or has failed.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ForkStatus'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /forks/{name}:
+    get:
+      tags: [forks]
+      operationId: getFork
+      summary: Get a fork
+      description: For viewers, editors and admins.
+      x-role: viewer
+      security:
+        - token: []
+      parameters:
+        - name: name
+          in: path
+          required: true
+          description: The name of the fork's project.
+          schema: {type: string}
+      responses:
+        "200":
+          description: The fork. Editors get its password, and the details of its error.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ForkStatus'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        default: {$ref: '#/components/responses/Error'}
+    patch:
+      tags: [forks]
+      operationId: changeFork
+      summary: Change a fork's expiry, password or outgoing connections
+      description: For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+      parameters:
+        - name: name
+          in: path
+          required: true
+          description: The name of the fork's project.
+          schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ForkChange'}
+      responses:
+        "200":
+          description: The fork.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ForkStatus'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      tags: [forks]
+      operationId: removeFork
+      summary: Remove a fork with its data
+      description: For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+      parameters:
+        - name: name
+          in: path
+          required: true
+          description: The name of the fork's project.
+          schema: {type: string}
+      responses:
+        "204":
+          description: It is being removed, and is listed until its cells have deleted everything.
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /forks/{name}/refresh:
+    post:
+      tags: [forks]
+      operationId: refreshFork
+      summary: Replace a fork's data with its parent's
+      description: For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+      parameters:
+        - name: name
+          in: path
+          required: true
+          description: The name of the fork's project.
+          schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ForkSource'}
+      responses:
+        "202":
+          description: The fork, which is refreshed in the background. It keeps its apps.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ForkStatus'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /projects/{name}/fork-settings:
+    patch:
+      tags: [forks]
+      operationId: changeForkSettings
+      summary: Change a project's settings for new forks, previews and rehearsals
+      description: For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+      parameters:
+        - name: name
+          in: path
+          required: true
+          description: The project's name.
+          schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ForkSettingsChange'}
+      responses:
+        "200":
+          description: The settings.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ForkSettings'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /projects/{name}/previews:
+    get:
+      tags: [forks]
+      operationId: listPreviews
+      summary: List the previews of a project
+      description: For viewers, editors and admins.
+      x-role: viewer
+      security:
+        - token: []
+      parameters:
+        - name: name
+          in: path
+          required: true
+          description: The project's name.
+          schema: {type: string}
+      responses:
+        "200":
+          description: The previews by branch, including those that have failed or were skipped.
+          content:
+            application/json:
+              schema: {type: array, items: {$ref: '#/components/schemas/Preview'}}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        default: {$ref: '#/components/responses/Error'}
+    put:
+      tags: [forks]
+      operationId: providePreview
+      summary: Create the preview of a branch, or postpone its expiry
+      description: For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+      parameters:
+        - name: name
+          in: path
+          required: true
+          description: The project's name.
+          schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/PreviewRequest'}
+      responses:
+        "200":
+          description: The preview. Wait until its fork is ready, and then upload a deploy to `FORK/SET`.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Preview'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /projects/{name}/drill:
+    put:
+      tags: [volumes]
+      operationId: planDrill
+      summary: Set the schedule and the check of a project's restore drills
+      description: |-
+        Empty settings also delete the results.
+
+        For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+      parameters:
+        - name: name
+          in: path
+          required: true
+          description: The project's name.
+          schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/DrillSettings'}
+      responses:
+        "204":
+          description: The settings were saved.
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+    post:
+      tags: [volumes]
+      operationId: runDrill
+      summary: Restore a project's newest backup into a fork, and check it
+      description: For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+      parameters:
+        - name: name
+          in: path
+          required: true
+          description: The project's name.
+          schema: {type: string}
+      responses:
+        "200":
+          description: A stream of progress reports. The last line is the result, or an `ErrorBody`.
+          content:
+            application/x-ndjson:
+              schema: {$ref: '#/components/schemas/DrillProgress'}
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "404": {$ref: '#/components/responses/NotFound'}
@@ -6411,6 +6740,17 @@ components:
           description: '`address` is the virtual IP address at which other apps reach this app. The address stays the same for the life of the app, even as instances change.'
           type: string
           examples: [10.0.0.7]
+    AppCommand:
+      description: An AppCommand runs in a container of an app.
+      type: object
+      properties:
+        app:
+          description: without the project.
+          type: string
+        command:
+          description: a program with arguments.
+          type: [array, "null"]
+          items: {type: string}
     AppInputs:
       description: AppInputs describe what an app got from files that a ReleaseSource doesn't have.
       type: object
@@ -6498,6 +6838,9 @@ components:
         sleep:
           description: 'omitted: the instance never sleeps.'
           $ref: '#/components/schemas/SleepOrder'
+        fork:
+          description: empty outside of forks.
+          $ref: '#/components/schemas/ForkRole'
     Attempt:
       description: An Attempt is a single run of a task on a cell.
       type: object
@@ -6653,11 +6996,14 @@ components:
           description: opens that repository, and no other.
           type: string
         snapshot:
-          description: 'for `restore`: restic''s ID.'
+          description: 'for `restore`: restic''s ID; for `fork`: the name of the new snapshots.'
           type: string
         as_image:
           description: 'for `restore`: the new volume can have snapshots.'
           type: boolean
+        for_fork:
+          description: '`for_fork` is set for a `restore` that turns the backup of a mounted directory into a fork''s volume.'
+          $ref: '#/components/schemas/BackupSource'
         sources:
           description: the data to back up, all at the same point in time.
           type: array
@@ -6819,6 +7165,9 @@ components:
         parent:
           description: 'for restic''s --parent: the previous snapshot of the source.'
           type: string
+        fork:
+          description: zero in a backup.
+          $ref: '#/components/schemas/ForkCopy'
     BackupStatus:
       description: BackupStatus is the state of a cluster's backups.
       type: object
@@ -6835,6 +7184,10 @@ components:
           description: by project.
           type: [array, "null"]
           items: {$ref: '#/components/schemas/BackupRepository'}
+        drills:
+          description: by project.
+          type: array
+          items: {$ref: '#/components/schemas/Drill'}
         location:
           description: '`location` is where backups go: a directory, s3://BUCKET/PREFIX or sftp://USER@HOST/PATH. Only admins get it.'
           type: string
@@ -7058,6 +7411,9 @@ components:
         common_images:
           description: '`common_images` also lets the build pull cluster images that belong to no project. Set by the brain.'
           type: boolean
+        fork_cache:
+          description: '`fork_cache` names the cache of a build in a fork, which is never its parent''s. Set by the brain.'
+          type: string
         builder:
           description: 'buildpack builder image; empty: build a `dockerfile`.'
           type: string
@@ -7142,6 +7498,9 @@ components:
         common_images:
           description: '`common_images` also lets the build pull cluster images that belong to no project. Set by the brain.'
           type: boolean
+        fork_cache:
+          description: '`fork_cache` names the cache of a build in a fork, which is never its parent''s. Set by the brain.'
+          type: string
         builder:
           description: 'buildpack builder image; empty: build a `dockerfile`.'
           type: string
@@ -7356,7 +7715,7 @@ components:
           type: array
           items: {type: string}
         egress:
-          description: by project; others may connect to everything outside.
+          description: by ForkRole.EgressKey.
           type: object
           additionalProperties: {$ref: '#/components/schemas/Egress'}
         nodes:
@@ -7753,6 +8112,24 @@ components:
         problem:
           description: why the copy isn't being updated.
           type: string
+    Data:
+      description: 'Data is a directory or file that a container mounts, and that outlives the container. This type describes every kind of mount: placement, updates, backups, permissions and diagnosis all list mounts with [App.Data], and compare mounts with [Data.Overlaps].'
+      type: object
+      required: [kind, path, mount]
+      properties:
+        kind: {$ref: '#/components/schemas/DataKind'}
+        volume:
+          description: only for `volume`.
+          $ref: '#/components/schemas/VolumeKey'
+        server:
+          description: 'only for `nfs`: the host in lower case, without the port.'
+          type: string
+        path:
+          description: 'clean and absolute: in the volume, on the machine or on the server.'
+          type: string
+        mount:
+          description: how the container mounts the data.
+          $ref: '#/components/schemas/Volume'
     DataChoice:
       description: |-
         A DataChoice says how a rollback treats the app's volumes.
@@ -7761,6 +8138,15 @@ components:
         - `keep`: start the instances that wait because a failed update has changed their volumes.
       type: string
       enum: [restore, keep, ""]
+    DataKind:
+      description: |-
+        A DataKind says where data is stored.
+
+        - `volume`: a named or anonymous volume, which may hold a copy of a project's directory or file.
+        - `host-path`: a directory or file on a cell's machine, which may be part of a Compose project.
+        - `nfs`: a directory on an NFS server.
+      type: string
+      enum: [volume, host-path, nfs]
     DataUse:
       description: A DataUse says which data the new version of an app can change during a release.
       type: object
@@ -8277,8 +8663,9 @@ components:
         - `rollback`: a ProjectRollback.
         - `update`: an automatic update.
         - `variables`: a VariablesChange.
+        - `fork`: the release that a fork has from its parent.
       type: string
-      enum: [push, git, api, up, apply, rollback, update, variables, ""]
+      enum: [push, git, api, up, apply, rollback, update, variables, fork, ""]
     DeployVariable:
       description: A DeployVariable is a variable that a Compose file uses.
       type: object
@@ -8425,6 +8812,75 @@ components:
         max_in_flight:
           description: 'instances moved at the same time; 0: 4.'
           type: integer
+    Drill:
+      description: A Drill has the settings and the last results of a project's restore drills.
+      type: object
+      required: [project]
+      properties:
+        project:
+          description: whose backups are restored.
+          type: string
+        cron:
+          description: 'as in Schedule, in UTC; empty: only on request.'
+          type: string
+        check:
+          description: '`check` runs in the fork once its apps are healthy, and must exit with 0. Omitted: healthy apps are enough. Viewers don''t get it.'
+          $ref: '#/components/schemas/AppCommand'
+        project_owned:
+          description: '`project_owned` means that an editor has scheduled the drill, so it has the rights of the project''s editors, and they can change it.'
+          type: boolean
+        next_at:
+          description: when the next drill is due.
+          type: string
+          format: date-time
+        paused:
+          description: it has a schedule, but no plan backs up the project.
+          type: boolean
+        running:
+          description: a drill has begun, or waits for those of other projects.
+          type: boolean
+        passed_at:
+          description: when a restore last worked.
+          type: string
+          format: date-time
+        backup_at:
+          description: when the backup of that drill was made.
+          type: string
+          format: date-time
+        took:
+          description: how long that drill took.
+          type: string
+          examples: [1m30s]
+        error:
+          description: at which step the last drill failed; never quotes data or output.
+          type: string
+        failing_since:
+          description: when the current series of failures began.
+          type: string
+          format: date-time
+        fork:
+          description: the fork of the failed drill, until it expires.
+          type: string
+    DrillProgress:
+      description: A DrillProgress is a line in the response to a request that runs a drill.
+      type: object
+      properties:
+        step:
+          description: what the brain is doing.
+          type: string
+        passed:
+          description: in the last line.
+          $ref: '#/components/schemas/Drill'
+    DrillSettings:
+      description: DrillSettings say when and how the newest backup of a project is tried in a fork.
+      type: object
+      properties:
+        cron:
+          description: 'as in Schedule, in UTC; empty: only on request.'
+          type: string
+        check:
+          description: '`check` runs in the fork once its apps are healthy, and must exit with 0. Omitted: healthy apps are enough. Viewers don''t get it.'
+          $ref: '#/components/schemas/AppCommand'
     DryRun:
       description: A DryRun is the predicted effect of a change on an app, assuming that everything succeeds and nothing else changes.
       type: object
@@ -8756,6 +9212,297 @@ components:
         cell:
           description: the cell that has the data.
           type: string
+    Fork:
+      description: A Fork marks a project as a copy of another one, its parent. Package app/fork has the rules that keep the two apart. Copies of a Project share the Fork, which must be replaced rather than modified.
+      type: object
+      required: [parent, purpose, user, state, created_at]
+      properties:
+        parent:
+          description: never a fork itself.
+          type: string
+        purpose: {$ref: '#/components/schemas/ForkPurpose'}
+        branch:
+          description: of a preview.
+          type: string
+        user:
+          description: who has created the fork.
+          type: string
+        source: {$ref: '#/components/schemas/ForkSource'}
+        data_at:
+          description: the moment of the parent's data; zero without data.
+          type: string
+          format: date-time
+        state: {$ref: '#/components/schemas/ForkState'}
+        error:
+          description: why the fork has failed, or why its apps didn't start; may have several lines.
+          type: string
+        created_at:
+          description: When it was created.
+          type: string
+          format: date-time
+        expires_at:
+          description: 'when the fork is deleted with its data; zero: never.'
+          type: string
+          format: date-time
+        basic_auth:
+          description: '`basic_auth` protects the routes that have no password of their own, as in RouteOptions. It''s empty for a public fork.'
+          type: array
+          items: {type: string}
+        data:
+          description: what was copied.
+          type: array
+          items: {$ref: '#/components/schemas/ForkedData'}
+        left_out:
+          description: what the parent has and the fork doesn't, as phrases.
+          type: array
+          items: {type: string}
+        notes:
+          description: warnings and advice, as sentences.
+          type: array
+          items: {type: string}
+    ForkChange:
+      description: A ForkChange has the settings of a fork that can change later. Omitted fields stay as they are, or get their defaults.
+      type: object
+      properties:
+        ttl:
+          description: 'from now until the fork expires; 0: never; 7 days by default.'
+          type: string
+          examples: [1m30s]
+        public:
+          description: its routes have no password.
+          type: boolean
+        allow:
+          description: its outgoing connections; by default, those in the parent's settings for forks.
+          type: array
+          items: {type: string, examples: ['public:443/tcp', 10.1.0.0/16]}
+    ForkCopy:
+      description: A ForkCopy says what a fork gets of a BackupSource, whose Directory may also be a host path without a grant, or on NFS.
+      type: object
+      properties:
+        to:
+          description: the new volume.
+          $ref: '#/components/schemas/VolumeTransfer'
+        static:
+          description: no app of the project writes to the source, so none is paused for it.
+          type: boolean
+        parts:
+          description: '`parts` says for each mounted path in a directory whether its content is wanted. The directory itself is "/", and the innermost path decides. The mounted paths themselves are always copied. Omitted means that everything is wanted.'
+          type: object
+          additionalProperties: {type: boolean}
+    ForkPurpose:
+      description: |-
+        A ForkPurpose says why a fork exists.
+
+        - `fork`: a user has asked for it.
+        - `preview`: it runs a branch.
+        - `rehearsal`: it tries a deploy.
+        - `drill`: it tries a backup.
+      type: string
+      enum: [fork, preview, rehearsal, drill, ""]
+    ForkRequest:
+      description: A ForkRequest asks for a new fork.
+      type: object
+      required: [name]
+      properties:
+        name:
+          description: '`name` is the fork''s project. For users who have no access to that name, -PARENT is appended unless it''s there already.'
+          type: string
+        source: {$ref: '#/components/schemas/ForkSource'}
+        purpose:
+          description: 'empty: fork.'
+          $ref: '#/components/schemas/ForkPurpose'
+        branch:
+          description: of a preview.
+          type: string
+        ttl:
+          description: 'from now until the fork expires; 0: never; 7 days by default.'
+          type: string
+          examples: [1m30s]
+        public:
+          description: its routes have no password.
+          type: boolean
+        allow:
+          description: its outgoing connections; by default, those in the parent's settings for forks.
+          type: array
+          items: {type: string, examples: ['public:443/tcp', 10.1.0.0/16]}
+    ForkRole:
+      description: |-
+        A ForkRole marks the containers of a fork, and is empty for all others. A container keeps its role for life, so it stays confined even if the brain no longer knows the fork.
+
+        - `workload`: an instance or a task, with the fork's outgoing connections.
+        - `build`: an image build, with the parent's outgoing connections, and none to or from the workloads.
+      type: string
+      enum: [workload, build, ""]
+    ForkSettings:
+      description: ForkSettings are a project's settings for its forks. The zero value has the defaults.
+      type: object
+      properties:
+        variables:
+          description: '`variables` has the sorted names of the variables that differ in forks. The brain keeps their values elsewhere.'
+          type: array
+          items: {type: string}
+        scrub:
+          description: run in order, with the parent's code, before anything else sees the data.
+          type: array
+          items: {$ref: '#/components/schemas/AppCommand'}
+        skip:
+          description: volumes and directories that start empty, by name or path.
+          type: array
+          items: {type: string}
+        allow:
+          description: the outgoing connections that new forks may make.
+          type: array
+          items: {type: string, examples: ['public:443/tcp', 10.1.0.0/16]}
+        previews: {$ref: '#/components/schemas/PreviewSettings'}
+        rehearse:
+          description: deploys and automatic updates run on a fork first.
+          type: boolean
+    ForkSettingsChange:
+      description: A ForkSettingsChange changes ForkSettings. Omitted fields stay as they are.
+      type: object
+      properties:
+        set:
+          description: the values that variables have in new forks.
+          type: object
+          additionalProperties: {type: string}
+        unset:
+          description: the variables that no longer differ.
+          type: array
+          items: {type: string}
+        scrub:
+          description: replaces all commands.
+          type: array
+          items: {$ref: '#/components/schemas/AppCommand'}
+        skip:
+          description: replaces the list.
+          type: array
+          items: {type: string}
+        allow:
+          description: replaces all rules.
+          type: array
+          items: {type: string, examples: ['public:443/tcp', 10.1.0.0/16]}
+        previews:
+          description: replaces all settings for previews.
+          $ref: '#/components/schemas/PreviewSettings'
+        rehearse:
+          description: see ForkSettings.
+          type: boolean
+    ForkSource:
+      description: A ForkSource says where a fork's data comes from. At most one field is set. The zero value is the parent's current data.
+      type: object
+      properties:
+        snapshot:
+          description: the name of a snapshot of the parent's volumes.
+          type: string
+        backup:
+          description: '"latest", or the name of a backup, which stands for all that were made with it.'
+          type: string
+        no_data:
+          description: the volumes start empty.
+          type: boolean
+        empty:
+          description: '`empty` leaves out the parent''s apps, variables and secrets as well as its data. The fork only has new databases and the variables for forks, until something is deployed to it.'
+          type: boolean
+    ForkState:
+      description: |-
+        ForkState is the state of a Fork.
+
+        - `creating`: its data is being copied or scrubbed.
+        - `refreshing`: like creating, for a fork that has been ready before.
+        - `starting`
+        - `ready`
+        - `failed`: it has no apps.
+        - `removing`
+      type: string
+      enum: [creating, refreshing, starting, ready, failed, removing]
+    ForkStatus:
+      description: A ForkStatus is a fork with its current state.
+      type: object
+      required: [name, parent, purpose, user, state, created_at, urls, allow]
+      properties:
+        name:
+          description: of its project.
+          type: string
+        parent:
+          description: never a fork itself.
+          type: string
+        purpose: {$ref: '#/components/schemas/ForkPurpose'}
+        branch:
+          description: of a preview.
+          type: string
+        user:
+          description: who has created the fork.
+          type: string
+        source: {$ref: '#/components/schemas/ForkSource'}
+        data_at:
+          description: the moment of the parent's data; zero without data.
+          type: string
+          format: date-time
+        state: {$ref: '#/components/schemas/ForkState'}
+        error:
+          description: why the fork has failed, or why its apps didn't start; may have several lines.
+          type: string
+        created_at:
+          description: When it was created.
+          type: string
+          format: date-time
+        expires_at:
+          description: 'when the fork is deleted with its data; zero: never.'
+          type: string
+          format: date-time
+        basic_auth:
+          description: '`basic_auth` protects the routes that have no password of their own, as in RouteOptions. It''s empty for a public fork.'
+          type: array
+          items: {type: string}
+        data:
+          description: what was copied.
+          type: array
+          items: {$ref: '#/components/schemas/ForkedData'}
+        left_out:
+          description: what the parent has and the fork doesn't, as phrases.
+          type: array
+          items: {type: string}
+        notes:
+          description: warnings and advice, as sentences.
+          type: array
+          items: {type: string}
+        progress:
+          description: what the brain is doing, until the fork is ready or has failed.
+          type: string
+        urls:
+          description: of all its apps.
+          type: [array, "null"]
+          items: {type: string}
+        allow:
+          description: the outgoing connections that it may make.
+          type: [array, "null"]
+          items: {type: string, examples: ['public:443/tcp', 10.1.0.0/16]}
+        asleep:
+          description: all of its running instances sleep.
+          type: boolean
+        public:
+          description: its routes have no password.
+          type: boolean
+        password:
+          description: for the user "fork"; only for editors, and never in lists.
+          type: string
+    ForkedData:
+      description: ForkedData says which volume of a fork stands in for data of its parent.
+      type: object
+      required: [from, app, to]
+      properties:
+        from:
+          description: a whole volume, or the outermost of the directories that the parent mounts.
+          $ref: '#/components/schemas/Data'
+        app:
+          description: an app of the parent that mounts `from`.
+          type: string
+        to:
+          description: in the fork.
+          $ref: '#/components/schemas/VolumeKey'
+        file:
+          description: '`from` is a regular file, which the volume has in .lattice-file.'
+          type: boolean
     GossipKeyRotation:
       description: A GossipKeyRotation is the result of replacing the gossip key.
       type: object
@@ -10818,6 +11565,87 @@ components:
           description: bytes to clients.
           type: integer
           format: int64
+    Preview:
+      description: A Preview is a branch of a project that has a fork, or should have one.
+      type: object
+      required: [project, branch, state, urls]
+      properties:
+        project:
+          description: the parent.
+          type: string
+        branch:
+          description: unique in the project.
+          type: string
+        fork:
+          description: the fork's project; empty while there is none.
+          type: string
+        trigger:
+          description: '`trigger` is git or push while the brain deploys the commits of the branch. Other previews expire.'
+          $ref: '#/components/schemas/DeployTrigger'
+        state: {$ref: '#/components/schemas/PreviewState'}
+        problem:
+          description: why it has failed or was skipped, with advice and without secrets.
+          type: string
+        commit:
+          description: the last one that was tried.
+          type: string
+        deploy:
+          description: the ID of the fork's newest release.
+          type: string
+        set:
+          description: the `Deploy.name` for its deploys; only in the response to a PreviewRequest.
+          type: string
+        urls:
+          description: of all its apps.
+          type: [array, "null"]
+          items: {type: string}
+        expires_at:
+          description: see `fork`.
+          type: string
+          format: date-time
+    PreviewRequest:
+      description: A PreviewRequest asks for the fork of a branch, in order to deploy to it.
+      type: object
+      properties:
+        branch:
+          description: need not match a pattern, or exist in a repository.
+          type: string
+        ttl:
+          description: 'from now until the preview expires; 0: 7 days.'
+          type: string
+          examples: [1m30s]
+        needs_apps:
+          description: '`needs_apps` refuses the request unless the preview starts with its parent''s apps, because no files will be deployed.'
+          type: boolean
+    PreviewSettings:
+      description: PreviewSettings say which branches get a fork. The zero value means none.
+      type: object
+      properties:
+        branches:
+          description: patterns such as feature/*.
+          type: array
+          items: {type: string}
+        max:
+          description: 'how many previews can exist at once; 0: 10.'
+          type: integer
+        data:
+          description: previews get the parent's data, variables and secrets.
+          type: boolean
+        public:
+          description: their routes have no password.
+          type: boolean
+    PreviewState:
+      description: |-
+        PreviewState is the state of a Preview.
+
+        - `waiting`: for its turn, or for its first deploy.
+        - `deploying`
+        - `ready`
+        - `failed`: an earlier commit may still run.
+        - `skipped`: the project has too many previews.
+        - `removed`: the next commit brings it back.
+      type: string
+      enum: [waiting, deploying, ready, failed, skipped, removed]
     Problem:
       description: A Problem is background work that keeps failing, such as renewing a certificate or making a planned backup. The problem clears automatically when the work succeeds.
       type: object
@@ -10900,6 +11728,12 @@ components:
           description: '`directories` records where the directories in the project''s Compose files have their data. The brain updates the list as services change.'
           type: array
           items: {$ref: '#/components/schemas/DirectoryUse'}
+        fork:
+          description: nil unless the project is a fork.
+          $ref: '#/components/schemas/Fork'
+        forks:
+          description: for the forks of this project.
+          $ref: '#/components/schemas/ForkSettings'
         usage:
           description: only in the list of projects; never stored.
           $ref: '#/components/schemas/QuotaUsage'
@@ -10970,6 +11804,10 @@ components:
           description: who has removed a variable that wasn't set again, by name.
           type: object
           additionalProperties: {$ref: '#/components/schemas/Variable'}
+        provided:
+          description: '`provided` has the values that Lattice gives to deploys, such as LATTICE_URL_WEB. They are never stored.'
+          type: object
+          additionalProperties: {type: string}
     Protocol:
       description: |-
         Protocol is the protocol between the router and instances.
@@ -11395,6 +12233,9 @@ components:
         problem:
           description: why the volume isn't in the desired state, or isn't writable.
           type: string
+        shared_image:
+          description: '`shared_image` names the image in which a fork''s volume shares its blocks with the original. `image` is nil then.'
+          type: string
         unwritable:
           description: '`unwritable` means that writes to a primary''s image have failed on a disk that is still almost full, or that the image can''t be mounted again. The volume''s own size limit never causes that.'
           type: boolean
@@ -11813,6 +12654,9 @@ components:
         access:
           description: As in `App`.
           $ref: '#/components/schemas/AccessRules'
+        fork_of:
+          description: '`Status.fork_of`.'
+          type: string
         sleep_paths:
           description: As in `App`.
           type: array
@@ -12555,6 +13399,7 @@ components:
 
         - `back-up`: `back-up` saves each of `BackupOrder.sources` as a restic snapshot. The cell 1. uploads or copies as much as possible while the instances run, and calls BackupLink.Await; 2. with Stop, waits until no container uses the volumes; otherwise pauses their users, if necessary or if Together is set; 3. with Together, calls BackupLink.Await again, for no longer than MaxPause; 4. takes snapshots or copies the rest, resumes the instances, and reports Captured; 5. runs restic for each source. The brain adds the snapshots to the repository only when the session has ended without an error.
         - `restore`: `restore` makes the new volume `SessionRequest.volume` from `BackupOrder.snapshot`, completely or not at all.
+        - `fork`
         - `exec`: run `command` without a shell.
         - `shell`: run `line` in a shell; without `line`, run an interactive shell.
         - `sftp`: serve SFTP.
@@ -12574,7 +13419,7 @@ components:
         - `snapshots`
         - `sync-volumes`
       type: string
-      enum: [back-up, restore, exec, shell, sftp, read, write, dial, listen, accept, attach, top, send-volume, receive-volume, measure-volume, rename-volume, make-room, check-connections, snapshots, sync-volumes, ""]
+      enum: [back-up, restore, fork, exec, shell, sftp, read, write, dial, listen, accept, attach, top, send-volume, receive-volume, measure-volume, rename-volume, make-room, check-connections, snapshots, sync-volumes, ""]
     SessionOpened:
       description: SessionOpened reports that a session is open.
       type: object
@@ -12644,7 +13489,7 @@ components:
           $ref: '#/components/schemas/SnapshotOrder'
         volume: {$ref: '#/components/schemas/VolumeTransfer'}
         backup:
-          description: for `back-up` and `restore`.
+          description: for `back-up`, `restore` and `fork`.
           $ref: '#/components/schemas/BackupOrder'
     Setting:
       description: A Setting is a field of an app in human-readable form.
@@ -12747,6 +13592,9 @@ components:
         busy:
           description: 'with `busy`: APP/INDEX of an instance that isn''t idle.'
           type: string
+        free_memory:
+          description: '`free_memory` leaves the mode to the cell, which only freezes the instance if the whole group can move to the cell''s swap.'
+          type: boolean
     SleepState:
       description: |-
         A SleepState is how far an instance is from sleeping.
@@ -12822,10 +13670,11 @@ components:
         - `take`
         - `delete`
         - `clone`: make the volume New from the snapshot of the only volume.
+        - `fork`: like clone, but New shares the image and its blocks.
         - `find`: answer with the volumes that have the snapshot.
         - `changed`: answer with the volumes that may differ from all their snapshots of the given kind.
       type: string
-      enum: [take, delete, clone, find, changed, ""]
+      enum: [take, delete, clone, fork, find, changed, ""]
     SnapshotCloneRequest:
       description: A SnapshotCloneRequest asks for a new volume with the content of a snapshot.
       type: object
@@ -12839,13 +13688,14 @@ components:
         SnapshotKind says why a snapshot was taken.
 
         - `transient`: for a copy or a backup; hidden from users.
+        - `fork`: while a fork is made; hidden from users, but sent to copies.
         - `scheduled`
         - `update`: before a new revision first used the volume.
         - `manual`: on request.
         - `replaced`: the data that a rollback replaced.
         - `stranded`: a former primary's writes that reached no copy before a failover.
       type: string
-      enum: [transient, scheduled, update, manual, replaced, stranded, ""]
+      enum: [transient, fork, scheduled, update, manual, replaced, stranded, ""]
     SnapshotOrder:
       description: A SnapshotOrder tells a cell to perform an action on a snapshot of each listed volume.
       type: object
@@ -12862,7 +13712,7 @@ components:
           description: '`together` means that other cells take their snapshots at the same moment. The cells synchronize twice, before and after pausing the volumes'' users: each cell sends an empty frame on channel 1, and waits for an empty frame on channel 0.'
           type: boolean
         new:
-          description: for `clone`.
+          description: for `clone` and `fork`.
           $ref: '#/components/schemas/VolumeTransfer'
     SnapshotRequest:
       description: A SnapshotRequest names further volumes that get a snapshot at the same moment, or are rolled back along with the first.
@@ -12977,6 +13827,9 @@ components:
         ports_closed:
           description: '`ports_closed` is set for a Compose service with no running containers, whose ports other apps may take.'
           type: boolean
+        fork_of:
+          description: the parent, if the app's project is a fork.
+          type: string
     StoredImage:
       description: A StoredImage is an image in the brain's registry.
       type: object
@@ -13552,6 +14405,9 @@ components:
         user_id:
           description: of `user`.
           type: string
+        of_fork:
+          description: '`of_fork` marks a value that a fork has in place of its parent''s. It also wins over the files and the shell.'
+          type: boolean
         repository:
           description: '`repository` is the URL of the repository for which version 0.2.0 has stored the value. Until it is set again, only that repository''s files get it, and not through env_file.'
           type: string
@@ -13905,7 +14761,7 @@ components:
       type: object
       properties:
         snapshots:
-          description: the volume is a btrfs image; implied by all other fields.
+          description: the volume is a btrfs image; outside forks, all other fields imply it.
           type: boolean
         snapshot_schedule:
           description: 'empty: no scheduled snapshots.'

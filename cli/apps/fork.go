@@ -44,7 +44,7 @@ Volumes with snapshots share their blocks with the parent's; other data is copie
 
 A fork's routes have a password. It sleeps when idle, and expires after 7 days. If you are limited to
 projects, it's called FORK-PARENT.`,
-		Example: st.Program + " fork add shop test\n" + st.Program + " fork add shop staging --ttl never --allow dns --allow public:443\n" +
+		Example: st.Program + " fork add shop test\n" + st.Program + " fork add shop staging --ttl never --allow 192.0.2.7:443\n" +
 			st.Program + " fork add shop yesterday --backup latest",
 		Args: cmdutil.RangeArgs(2, 2, "a PARENT project and a name for the FORK"),
 	}
@@ -222,7 +222,7 @@ func newForkUpdate(st *cmdutil.Streams) *cobra.Command {
 		Short: "Change a fork's expiry, password or outgoing connections",
 		Long: `Change a fork's expiry, password or outgoing connections. A fork has its parent's credentials, so whatever
 you let it reach will take it for the parent. It can't be allowed more than the parent.`,
-		Example: st.Program + " fork update staging --ttl never\n" + st.Program + " fork update staging --allow dns --allow 192.0.2.7:443",
+		Example: st.Program + " fork update staging --ttl never\n" + st.Program + " fork update staging --allow 192.0.2.7:443",
 		Args:    cmdutil.RangeArgs(1, 1, "a FORK"),
 	}
 

@@ -233,7 +233,7 @@ func (j *forkJob) advise() {
 		switch {
 		case part.Static || part.snapshot != "":
 		case f.Source.NoData && part.File:
-			j.note("the file %s was copied as it is, although apps can write to it", part.From)
+			j.note("the file %s was copied, although apps can write to it", part.From)
 		case f.Source != app.ForkSource{} || part.File:
 		case part.From.Kind == app.DataVolume:
 			j.note("volumes were copied in full; with snapshots, forks are instant and share their disk space: "+

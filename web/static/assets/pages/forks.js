@@ -193,7 +193,7 @@ function change(fork, done) {
           label="Delete it"
           options=${[['', 'As before: ' + expiry(fork)], ...lifetimes]}
         />
-        <${Field} f=${f} s=${set} name="allow" label="Outgoing connections" hint="such as dns 192.0.2.7:443" />
+        <${Field} f=${f} s=${set} name="allow" label="Outgoing connections" hint="such as 192.0.2.7:443" />
         <p>The fork may have its parent's credentials, so whatever it reaches can take it for ${fork.parent}.</p>
         <label class="field inline">
           <input type="checkbox" checked=${f.public} onChange=${(e) => set('public', e.target.checked)} />
