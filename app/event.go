@@ -178,8 +178,8 @@ type EventQuery struct {
 
 // eventNouns are the first words of all kinds of events.
 var eventNouns = []string{
-	"alert", "app", "audit", "brain", "cell", "deploy", "events", "feature", "floating", "follow", "instance", "rebalance", "rollout",
-	"schedule", "session", "task", "volume",
+	"alert", "app", "audit", "brain", "cell", "deploy", "events", "feature", "floating", "follow", "fork", "instance", "rebalance",
+	"rollout", "schedule", "session", "task", "volume",
 }
 
 // Validate returns ErrInvalid if q asks for kinds that don't exist.

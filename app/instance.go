@@ -293,7 +293,7 @@ type Status struct {
 	PortsClosed bool `json:"ports_closed,omitempty"`
 
 	ForkOf   string   `json:"fork_of,omitempty"` // the parent, if the app's project is a fork
-	ForkAuth []string `json:"-"`                 // Fork.BasicAuth of the app's project, for routers
+	ForkAuth []string `json:"-" secret:"password"`                 // Fork.BasicAuth of the app's project, for routers
 }
 
 // KnownPorts returns the ports of the app, starting with the primary port. The image's ports are only known while the

@@ -129,7 +129,13 @@ func (e *Engine) stopService(ctx context.Context, s app.Status, timeout *app.Dur
 // orderAndReport is Order with a line for each container before and after.
 func (e *Engine) orderAndReport(ctx context.Context, s app.Status, o app.Order, doing, done string) error {
 	e.reportContainers(s.App, doing)
-	if _, err := e.Order(ctx, s.App.Name, o); err != nil {
+	var err error
+	if !s.App.Compose && o.Action == app.OrderStart { // a refused order would be an event
+		_, err = e.orderOldService(ctx, s.App, o)
+	} else {
+		_, err = e.Order(ctx, s.App.Name, o)
+	}
+	if err != nil {
 		return fmt.Errorf("%s %s: %w", o.Action, s.App.ServiceName(), err)
 	}
 	e.reportContainers(s.App, done)

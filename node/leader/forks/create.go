@@ -250,7 +250,9 @@ var errNotCopied = errors.New("can't copy the data")
 
 // copyData gives the fork its volumes, and returns its project with the record of them.
 func (m *Manager) copyData(ctx context.Context, o order) (app.Project, error) {
-	o.progress("Copying the data")
+	if o.project.Fork.Source.HasData() {
+		o.progress("Copying the data")
+	}
 	copied, err := m.cfg.Data.Fork(ctx, o.project, o.progress)
 	if err != nil {
 		return o.project, fmt.Errorf("%w: %w", errNotCopied, err)

@@ -53,7 +53,8 @@ export function Forks({ project, forks: { all, error } }) {
           <//>`
         : html`<p class="muted">A fork is a copy of the project and its data, in which you can try things safely.</p>`
     }
-    <${Settings} project=${project} />`;
+    <${Settings} project=${project} />
+    <${Drill} project=${project} />`;
 }
 
 // Settings describes those of a project's settings for forks that aren't the defaults.
@@ -71,6 +72,21 @@ function Settings({ project }) {
     allow && `New forks may connect to ${allow.join(', ')}.`,
   ].filter(Boolean);
   return sentences.length > 0 && html`<p class="muted">${sentences.join(' ')}</p>`;
+}
+
+// Drill says when a restore of the project's backups last worked.
+function Drill({ project }) {
+  const [{ value }] = usePolled('/backup-status', 30000),
+    drill = value?.drills?.find((d) => d.project === project);
+  if (!drill) return null;
+  const sentences = [
+    drill.error && `The last restore drill has failed: ${drill.error}.`,
+    drill.passed_at ? `A restore drill last passed at ${moment(drill.passed_at)}.` : 'No restore drill has passed yet.',
+    drill.paused
+      ? 'Drills are paused, because no plan backs up the project.'
+      : drill.next_at && `The next is due at ${moment(drill.next_at)}.`,
+  ].filter(Boolean);
+  return html`<p class=${drill.error ? 'bad' : 'muted'}>${sentences.join(' ')}</p>`;
 }
 
 // AboutFork shows nothing unless the project is a fork.
