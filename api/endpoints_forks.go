@@ -30,6 +30,7 @@ var (
 	})
 	RemoveFork = declare[None, None]("forks.removeFork", "DELETE /forks/:name", Operation{
 		Role: Editors, Scope: ByProject,
+		Params:  []Param{param[bool](InQuery, "free_name", "Instead, let ordinary projects have the name of a fork that is gone.")},
 		Summary: "Remove a fork with its data", Returns: "It is being removed, and is listed until its cells have deleted everything.",
 	})
 	ChangeForkSettings = declare[app.ForkSettingsChange, app.ForkSettings](

@@ -4106,6 +4106,10 @@ paths:
           required: true
           description: The name of the fork's project.
           schema: {type: string}
+        - name: free_name
+          in: query
+          description: Instead, let ordinary projects have the name of a fork that is gone.
+          schema: {type: boolean}
       responses:
         "204":
           description: It is being removed, and is listed until its cells have deleted everything.
@@ -9330,7 +9334,7 @@ components:
         A ForkRole marks the containers of a fork, and is empty for all others. A container keeps its role for life, so it stays confined even if the brain no longer knows the fork.
 
         - `workload`: an instance or a task, with the fork's outgoing connections.
-        - `build`: an image build, with the parent's outgoing connections, and none to or from the workloads.
+        - `build`: an image build, with connections to the internet, and none to or from the workloads.
       type: string
       enum: [workload, build, ""]
     ForkSettings:
@@ -9413,8 +9417,9 @@ components:
         - `ready`
         - `failed`: it has no apps.
         - `removing`
+        - `removed`: `removed` only reserves the name, and is in no list. Otherwise a deploy that is meant for an expired fork would make an ordinary project, with its parent's directories, volumes and connections.
       type: string
-      enum: [creating, refreshing, starting, ready, failed, removing]
+      enum: [creating, refreshing, starting, ready, failed, removing, removed]
     ForkStatus:
       description: A ForkStatus is a fork with its current state.
       type: object
@@ -9477,6 +9482,9 @@ components:
           description: the outgoing connections that it may make.
           type: [array, "null"]
           items: {type: string, examples: ['public:443/tcp', 10.1.0.0/16]}
+        waiting:
+          description: why an instance of a ready fork doesn't run.
+          type: string
         asleep:
           description: all of its running instances sleep.
           type: boolean

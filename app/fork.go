@@ -71,6 +71,10 @@ const (
 	ForkReady      ForkState = "ready"
 	ForkFailed     ForkState = "failed" // it has no apps
 	ForkRemoving   ForkState = "removing"
+
+	// ForkRemoved only reserves the name, and is in no list. Otherwise a deploy that is meant for an expired fork would make an
+	// ordinary project, with its parent's directories, volumes and connections.
+	ForkRemoved ForkState = "removed"
 )
 
 // IsOpen reports whether users can run code in the fork and read its data. Otherwise, the data may not be scrubbed.
@@ -79,7 +83,10 @@ func (f *Fork) IsOpen() bool { return f.State == ForkStarting || f.State == Fork
 // IsSettled reports whether the brain has finished working on the fork.
 func (f *Fork) IsSettled() bool { return f.State == ForkReady || f.State == ForkFailed }
 
-// LatestBackup, as ForkSource.Backup, stands for the newest backup of each volume and directory.
+// IsRemoved reports whether f, which may be nil, only reserves a name.
+func (f *Fork) IsRemoved() bool { return f != nil && f.State == ForkRemoved }
+
+// LatestBackup, as ForkSource.Backup, stands for the newest moment of which all the data has backups.
 const LatestBackup = "latest"
 
 // A ForkSource says where a fork's data comes from. At most one field is set. The zero value is the parent's current data.
@@ -151,6 +158,7 @@ type ForkStatus struct {
 	Progress string       `json:"progress,omitempty"` // what the brain is doing, until the fork is ready or has failed
 	URLs     []string     `json:"urls"`               // of all its apps
 	Allow    []EgressRule `json:"allow"`              // the outgoing connections that it may make
+	Waiting  string       `json:"waiting,omitempty"`  // why an instance of a ready fork doesn't run
 	Asleep   bool         `json:"asleep,omitempty"`   // all of its running instances sleep
 
 	Public   bool   `json:"public,omitempty"`   // its routes have no password
@@ -261,25 +269,38 @@ func (p Project) QuotaOwner() string {
 }
 
 // A ForkIndex knows the parent of each fork. It is safe for concurrent use. The zero value has no forks, and so does nil.
-type ForkIndex struct{ parents sync.Map }
+type ForkIndex struct{ forks sync.Map }
 
 // Update records whether p is a fork.
 func (x *ForkIndex) Update(p Project) {
 	if p.Fork == nil {
-		x.parents.Delete(p.Name)
+		x.forks.Delete(p.Name)
 		return
 	}
-	x.parents.Store(p.Name, p.Fork.Parent)
+	x.forks.Store(p.Name, p.Fork)
 }
 
 // Parent returns the parent of a fork, or "" for any other project.
 func (x *ForkIndex) Parent(project string) string {
-	if x == nil {
-		return ""
+	if f := x.fork(project); f != nil {
+		return f.Parent
 	}
-	value, _ := x.parents.Load(project)
-	parent, _ := value.(string)
-	return parent
+	return ""
+}
+
+// hasParentsSecrets reports whether a project is a fork whose apps may still have their parent's variables, or data that isn't scrubbed.
+func (x *ForkIndex) hasParentsSecrets(project string) bool {
+	f := x.fork(project)
+	return f != nil && (f.State == ForkCreating || f.State == ForkRefreshing || f.State == ForkStarting)
+}
+
+func (x *ForkIndex) fork(project string) *Fork {
+	if x == nil {
+		return nil
+	}
+	value, _ := x.forks.Load(project)
+	f, _ := value.(*Fork)
+	return f
 }
 
 // ProjectsAndForks returns who.Projects, followed by the sorted forks that who has access to through them. It's empty for
@@ -290,7 +311,7 @@ func (who Principal) ProjectsAndForks() []string {
 	}
 
 	var forks []string
-	for key := range who.Forks.parents.Range {
+	for key := range who.Forks.forks.Range {
 		if name := key.(string); who.HasProject(name) && !slices.Contains(who.Projects, name) {
 			forks = append(forks, name)
 		}

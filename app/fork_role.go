@@ -7,7 +7,7 @@ type ForkRole string
 // Roles in a fork.
 const (
 	ForkWorkload ForkRole = "workload" // an instance or a task, with the fork's outgoing connections
-	ForkBuild    ForkRole = "build"    // an image build, with the parent's outgoing connections, and none to or from the workloads
+	ForkBuild    ForkRole = "build"    // an image build, with connections to the internet, and none to or from the workloads
 )
 
 // EgressKey returns the key under which cells get the Egress for a project's containers with the role r. Without an entry, the

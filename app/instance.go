@@ -292,8 +292,8 @@ type Status struct {
 	// PortsClosed is set for a Compose service with no running containers, whose ports other apps may take.
 	PortsClosed bool `json:"ports_closed,omitempty"`
 
-	ForkOf   string   `json:"fork_of,omitempty"` // the parent, if the app's project is a fork
-	ForkAuth []string `json:"-" secret:"password"`                 // Fork.BasicAuth of the app's project, for routers
+	ForkOf   string   `json:"fork_of,omitempty"`   // the parent, if the app's project is a fork
+	ForkAuth []string `json:"-" secret:"password"` // Fork.BasicAuth of the app's project, for routers
 }
 
 // KnownPorts returns the ports of the app, starting with the primary port. The image's ports are only known while the

@@ -43,6 +43,9 @@ type Principal struct {
 
 	Forks *ForkIndex `json:"-"` // extends the access to Projects to their forks, except for a deploy; may be nil
 
+	// OnlyReadyForks suspends the access to a fork in Projects while it is created or refreshed, unless its parent is there, too.
+	OnlyReadyForks bool `json:"-"`
+
 	isSystem bool
 }
 
@@ -156,12 +159,17 @@ func (who Principal) HasAllProjects() bool { return who.CanView() && len(who.Pro
 
 // HasProject reports whether who has access to a project.
 func (who Principal) HasProject(name string) bool {
-	if who.HasAllProjects() || (who.CanView() && slices.Contains(who.Projects, name)) {
+	isListed := who.CanView() && slices.Contains(who.Projects, name)
+	if who.HasAllProjects() || (isListed && !who.awaitsFork(name)) {
 		return true
 	}
 
 	parent := who.Forks.Parent(name)
 	return parent != "" && who.Deploy == nil && who.CanView() && slices.Contains(who.Projects, parent)
+}
+
+func (who Principal) awaitsFork(name string) bool {
+	return who.OnlyReadyForks && who.Forks.hasParentsSecrets(name)
 }
 
 // Sees reports whether who has access to the project of an app, task or schedule with this unique name, which need not exist.
@@ -224,6 +232,8 @@ func (who Principal) ProjectsText() string {
 	switch {
 	case who.Deploy != nil:
 		return "the project " + who.Deploy.Project + " in this deploy"
+	case slices.ContainsFunc(who.Projects, func(name string) bool { return who.awaitsFork(name) && !who.HasProject(name) }):
+		return strings.Join(who.Projects, ", ") + ", and has to wait until the fork is ready"
 	case len(who.Projects) == 1:
 		return "the project " + who.Projects[0]
 	}

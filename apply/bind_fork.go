@@ -2,11 +2,13 @@ package apply
 
 import (
 	"cmp"
+	"fmt"
 	"io/fs"
 	"maps"
 	"path"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"lattice/app"
@@ -66,6 +68,44 @@ func (b *binder) hasParentsData(p app.Project, d *directory) bool {
 	return isRecorded || slices.ContainsFunc(p.Fork.Data, func(data app.ForkedData) bool { // the user may not see the parent
 		return data.From.Kind == app.DataHostPath && app.PathsOverlap(data.From.Path, source) && (d.hasData || data.From.Writable())
 	})
+}
+
+// WithholdParentsData keeps the files that a fork's parent writes to out of an upload to the fork, and returns their paths below t.Dir.
+// For any other project, it does nothing.
+func (t *WorkTree) WithholdParentsData(projects []app.Project, project string) ([]string, error) {
+	state := State{Projects: projects}
+	f := state.project(project).Fork
+	if f == nil {
+		return nil, nil
+	}
+
+	dir := filepath.ToSlash(withoutLinks(t.Dir))
+	var written []string
+	for _, r := range state.project(f.Parent).Directories {
+		if r.IsMounted() {
+			written = append(written, r.HostPath())
+		} else if r.Conversion != "" {
+			written = append(written, path.Join(dir, r.Name))
+		}
+	}
+	for _, d := range f.Data { // the user may not see the parent
+		if d.From.Kind == app.DataHostPath && d.From.Writable() {
+			written = append(written, d.From.Path)
+		}
+	}
+
+	for _, name := range written {
+		if app.IsWithin(dir, name) {
+			return nil, &Failure{
+				Kind: BadInput, Err: fmt.Errorf("%s writes to %s, so an upload could give its fork data that isn't scrubbed", f.Parent, name),
+				Hint: "deploy from another checkout, or with 'git push'",
+			}
+		}
+		if inner, ok := strings.CutPrefix(name, dir+"/"); ok && !t.Ignores(inner) && !slices.Contains(t.withheld, inner) {
+			t.withheld = append(t.withheld, inner)
+		}
+	}
+	return t.withheld, nil
 }
 
 // isUnchangedSince reports whether the services were last deployed from this checkout, and nothing in d has changed since a time.

@@ -24,7 +24,7 @@ type DownOptions struct {
 // Down implements 'compose down', which stops and removes services in reverse dependency order. Down never deletes an
 // external volume, the copy of a directory, or a volume that another app or task has.
 func (e *Engine) Down(ctx context.Context, p ComposeProject, o DownOptions) error {
-	if err := e.checkComposeTarget(ctx, p); err != nil {
+	if err := e.CheckComposeTarget(ctx, p); err != nil {
 		return err
 	}
 

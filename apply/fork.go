@@ -100,8 +100,8 @@ func checkTarget(target app.Project, project string) error {
 	}
 }
 
-// checkComposeTarget is checkTarget for callers that have no State.
-func (e *Engine) checkComposeTarget(ctx context.Context, p ComposeProject) error {
+// CheckComposeTarget returns a Failure if the user works in a fork, and p is its parent only because of the files or their directory.
+func (e *Engine) CheckComposeTarget(ctx context.Context, p ComposeProject) error {
 	if p.target == "" || p.target == p.Name {
 		return nil
 	}

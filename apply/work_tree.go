@@ -8,6 +8,7 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/moby/patternmatcher"
@@ -27,6 +28,8 @@ type WorkTree struct {
 	loaded   map[string]bool // the directories whose patterns those are
 	ignore   *patternmatcher.PatternMatcher
 	err      error // of the first ignore file that couldn't be read
+
+	withheld []string // slash-separated paths below Dir
 }
 
 // OpenWorkTree prepares a directory for an upload. written is as in safefs.Reader, and may be nil.
@@ -109,7 +112,7 @@ func (t *WorkTree) Ignores(name string) bool {
 // Write writes the files as a tar stream, and calls progress with its length so far. skipped is called for sockets and the like.
 func (t *WorkTree) Write(w io.Writer, progress func(bytes int64), skipped func(name, why string)) error {
 	wanted := func(name string, _ bool) (take, enter bool) {
-		take = !t.Ignores(name) && t.err == nil // a file that should have been ignored may be a secret
+		take = !t.Ignores(name) && !slices.Contains(t.withheld, name) && t.err == nil // a file that should have been ignored may be a secret
 		return take, take
 	}
 

@@ -8,6 +8,7 @@ import (
 
 func TestForkCommands(t *testing.T) {
 	t.Parallel()
+	inShop := "cd " + t.TempDir() + "; echo '{name: shop, services: {api: {image: IMAGE}}}' > compose.yaml; "
 	newUser(t, clustertest.NewWithCell(t)).play([]exchange{
 		{"!ltc fork shop staging", "has no apps to fork"},
 		{"!ltc fork settings shop --rehearse", "not found"},
@@ -28,9 +29,12 @@ func TestForkCommands(t *testing.T) {
 		{"!ltc fork refresh staging", "would delete the current data"},
 		{"ltc fork refresh staging --yes --quiet", "staging"},
 
+		{"!" + inShop + "export LATTICE_PROJECT=staging; ltc compose stop", "would change its parent"},
 		{"!ltc fork remove staging shop --yes", `fork "shop" not found`},
 		{"!ltc project remove staging --yes", "'ltc fork remove staging'"},
 		{"ltc project remove shop --volumes --yes", "Its fork staging stays"},
 		{"ltc fork remove staging --yes; ltc forks", "No forks"},
+		{"!" + inShop + "ltc compose -p staging up -d", "staging was a fork of shop"},
+		{"ltc fork remove staging --free-name; ltc create web.staging IMAGE", "is free"},
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"lattice/app"
+	"lattice/app/fork"
 	"lattice/app/wire"
 )
 
@@ -26,7 +27,7 @@ func (s *Scheduler) forkRole(as *wire.Assignment) app.ForkRole {
 	return app.ForkWorkload
 }
 
-// markForks sets the roles in the desired state of a cell, and gives builds their parents' outgoing connections. The caller holds s.mu.
+// markForks sets the roles in the desired state of a cell, and gives builds their outgoing connections. The caller holds s.mu.
 func (s *Scheduler) markForks(w wire.CellDesiredState) {
 	for _, assignments := range [][]wire.Assignment{w.Assignments, w.Stopped, w.Tasks} {
 		for i := range assignments {
@@ -34,7 +35,8 @@ func (s *Scheduler) markForks(w wire.CellDesiredState) {
 			as.Fork = s.forkRole(as)
 			if as.Fork == app.ForkBuild && w.Network != nil {
 				parent := s.withDefaultEgress(s.project(s.forkParent(as.App.Name)))
-				w.Network.Egress[as.Fork.EgressKey(app.ProjectOf(as.App.Name))] = explicitEgress(parent)
+				p := s.withDefaultEgress(s.project(app.ProjectOf(as.App.Name)))
+				w.Network.Egress[as.Fork.EgressKey(p.Name)] = fork.BuildEgress(explicitEgress(p), explicitEgress(parent), w.Network.Nodes.Addresses)
 			}
 		}
 	}

@@ -51,19 +51,22 @@ func TestCellsGetTheLimitsOfForks(t *testing.T) {
 	for _, step := range []struct {
 		project string
 		change  func(*app.Project)
-		want    string // for the workloads and for the build
+		want    string // for the workloads and whether the build reaches a public and a private address
 	}{
-		{"staging", func(*app.Project) {}, "[] [any]"},
-		{"staging", func(p *app.Project) { p.Egress = nil }, "[any] [any]"},
-		{"shop", func(p *app.Project) { p.Egress = &app.Egress{Allow: []app.EgressRule{{To: "public"}}} }, "[public] [public]"},
-		{"staging", func(p *app.Project) { p.Fork = &app.Fork{Parent: "shop", State: app.ForkRefreshing} }, "[] [public]"},
+		{"staging", func(*app.Project) {}, "[] true false"},
+		{"staging", func(p *app.Project) { p.Egress = nil }, "[any] true true"},
+		{"shop", func(p *app.Project) { p.Egress = &app.Egress{Allow: []app.EgressRule{{To: "public"}}} }, "[public] true false"},
+		{"staging", func(p *app.Project) { p.Fork = &app.Fork{Parent: "shop", State: app.ForkRefreshing} }, "[] true false"},
 	} {
 		_, err := s.ChangeProject(asAdmin(t), step.project, func(p app.Project) app.Project {
 			step.change(&p)
 			return p
 		})
 		w, _ := s.DesiredState("a")
-		got := fmt.Sprint(w.Network.Egress["staging/workload"].Allow, w.Network.Egress["staging/build"].Allow)
+		reaches := func(to string) bool {
+			return w.Network.Egress["staging/build"].Allows("tcp", netip.MustParseAddrPort(to))
+		}
+		got := fmt.Sprint(w.Network.Egress["staging/workload"].Allow, reaches("192.0.2.1:443"), reaches("10.0.0.1:80"))
 		if err != nil || got != step.want {
 			t.Errorf("got the limits %s and %v, want %s", got, err, step.want)
 		}

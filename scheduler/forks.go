@@ -13,12 +13,17 @@ import (
 )
 
 // Forks returns the projects that are forks, sorted by name.
-func (s *Scheduler) Forks() (all []app.Project) {
+func (s *Scheduler) Forks() []app.Project { return s.forks(false) }
+
+// RemovedForks is Forks for those that only reserve their names.
+func (s *Scheduler) RemovedForks() []app.Project { return s.forks(true) }
+
+func (s *Scheduler) forks(removed bool) (all []app.Project) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
 	for _, p := range s.projects {
-		if p.Fork != nil {
+		if p.Fork != nil && p.Fork.IsRemoved() == removed {
 			all = append(all, s.withDefaultEgress(p))
 		}
 	}
@@ -42,6 +47,9 @@ func (s *Scheduler) AddFork(p app.Project, apps []app.App) error {
 	siblings := 0
 	s.mu.Lock()
 	for _, other := range s.projects {
+		if other.Fork.IsRemoved() {
+			continue
+		}
 		isTaken = isTaken || other.Name == p.Name || other.QuotaOwner() == p.Name
 		if other.Fork != nil && other.Fork.Parent == p.Fork.Parent {
 			siblings++
@@ -143,6 +151,16 @@ func (s *Scheduler) checkForks(c app.StoreChange) (err error) {
 	}
 	for _, d := range c.PutLogDrains {
 		err = cmp.Or(err, s.refuseInFork(d.Name, "log drains"))
+	}
+	return err
+}
+
+// withForkAdvice adds to the error of checkQuotas that forks count, if they do. The caller holds s.mu.
+func (s *Scheduler) withForkAdvice(err error, before, after map[string]app.QuotaUsage) error {
+	for _, p := range s.projects {
+		if p.Fork != nil && !p.Fork.IsRemoved() && before[p.Fork.Parent] != after[p.Fork.Parent] {
+			return fmt.Errorf("%w; its forks count, too, and 'ltc fork list' shows them", err)
+		}
 	}
 	return err
 }

@@ -22,7 +22,11 @@ func (s *Scheduler) Projects() []app.Project {
 		all[project] = s.project(project)
 	}
 
-	maps.Copy(all, s.projects)
+	for name, p := range s.projects {
+		if !p.Fork.IsRemoved() {
+			all[name] = p
+		}
+	}
 
 	usage := s.quotaUsage(app.StoreChange{}, func(app.Project) bool { return true })
 	list := make([]app.Project, 0, len(all))

@@ -32,7 +32,13 @@ func (s *Scheduler) checkQuotas(c app.StoreChange) error {
 	if len(limited) == 0 {
 		return nil
 	}
-	return app.CheckQuotas(limited, s.quotaUsage(app.StoreChange{}, app.Project.HasQuota), s.quotaUsage(c, app.Project.HasQuota))
+
+	before := s.quotaUsage(app.StoreChange{}, app.Project.HasQuota)
+	after := s.quotaUsage(c, app.Project.HasQuota)
+	if err := app.CheckQuotas(limited, before, after); err != nil {
+		return s.withForkAdvice(err, before, after)
+	}
+	return nil
 }
 
 // projectsWithQuota returns the projects that have a quota, by name. The caller holds s.mu.

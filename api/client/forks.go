@@ -61,6 +61,11 @@ func (c *Client) RemoveFork(ctx context.Context, name string) error {
 	return send(ctx, c, api.RemoveFork.At(name), nil)
 }
 
+// FreeForkName lets ordinary projects have the name of a fork that is gone.
+func (c *Client) FreeForkName(ctx context.Context, name string) error {
+	return send(ctx, c, api.RemoveFork.At(name).With("free_name", true), nil)
+}
+
 // ChangeForkSettings changes a project's settings for new forks.
 func (c *Client) ChangeForkSettings(ctx context.Context, project string, change app.ForkSettingsChange) (app.ForkSettings, error) {
 	s, err := call(ctx, c, api.ChangeForkSettings.At(project), change)

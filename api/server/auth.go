@@ -55,6 +55,7 @@ func (s *server) authorize(c *gin.Context) {
 
 	switch {
 	case role != "":
+		who.OnlyReadyForks = true
 		s.authorizeUser(c, who, op)
 	case token == "" && want == api.OwnCell:
 		s.respondError(c, app.Unauthorized("only cells can do this: a client certificate from joining the cluster is required"))

@@ -18,6 +18,8 @@ type Forks interface {
 	Refresh(ctx context.Context, name string, source app.ForkSource) (app.ForkStatus, error)
 	Remove(ctx context.Context, name, reason string) error
 
+	FreeName(ctx context.Context, name string) error // ends the state app.ForkRemoved
+
 	Change(ctx context.Context, name string, c app.ForkChange) (app.ForkStatus, error)
 	ChangeSettings(ctx context.Context, project string, c app.ForkSettingsChange) (app.ForkSettings, error)
 }
@@ -46,6 +48,9 @@ func (s *server) refreshFork(c *gin.Context, source app.ForkSource) (app.ForkSta
 }
 
 func (s *server) removeFork(c *gin.Context) error {
+	if boolQuery(c, "free_name") {
+		return s.cfg.Forks.FreeName(c.Request.Context(), c.Param("name"))
+	}
 	return s.cfg.Forks.Remove(c.Request.Context(), c.Param("name"), "on request")
 }
 

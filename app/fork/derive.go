@@ -133,8 +133,8 @@ func Service(p app.Project, s app.ServiceSpec) (_ app.ServiceSpec, isOwn bool) {
 	return s, isOwn
 }
 
-// ForScrub returns the apps that commands need, which are their own and their dependencies, without routes. The error is an ErrInvalid if
-// an app is missing.
+// ForScrub returns the apps that commands need, which are their own and their dependencies, without routes and logs. The error is an
+// ErrInvalid if an app is missing.
 func ForScrub(p app.Project, apps []app.App, commands []app.AppCommand) (needed []app.App, err error) {
 	add := func(wanted func(app.App) bool) bool {
 		i := slices.IndexFunc(apps, wanted)
@@ -143,6 +143,7 @@ func ForScrub(p app.Project, apps []app.App, commands []app.AppCommand) (needed 
 			a.Routes = nil
 			a.NoRoutes = true
 			a.NoEgress = true
+			a.LogRateLimit = new(0) // they could log the data
 			a.Stopped = false
 			a.Instances = max(a.Instances, 1)
 			needed = append(needed, a)

@@ -55,6 +55,24 @@ func isSkipped(d app.Data, skip []string) bool {
 	return slices.ContainsFunc(skip, func(name string) bool { return slices.Contains(names, name) })
 }
 
+// CheckSkipNames returns an ErrInvalid if an element of skip matches nothing, as after a rename. A fork would get that data in silence.
+func CheckSkipNames(parent string, apps []app.App, skip []string) error {
+	var mounted []app.Data
+	for _, a := range apps {
+		for index := range max(a.Instances, 1) {
+			mounted = append(mounted, a.Data(index)...)
+		}
+	}
+
+	for _, name := range skip {
+		if !slices.ContainsFunc(mounted, func(d app.Data) bool { return isSkipped(d, []string{name}) }) {
+			return app.Invalid("no app of %s mounts %.200q, which its forks should skip: name a volume or a source path, or none, with "+
+				"'ltc fork settings %[1]s --skip DATA'", parent, name)
+		}
+	}
+	return nil
+}
+
 // CheckSkipped returns an ErrInvalid if the fork p would get a directory that it should skip, as a part of another one.
 func CheckSkipped(p app.Project, apps []app.App, skip []string) error {
 	for _, a := range apps {

@@ -2,6 +2,7 @@ package fork
 
 import (
 	"cmp"
+	"net/netip"
 	"reflect"
 	"slices"
 	"strings"
@@ -132,8 +133,58 @@ func CheckEntry(who app.Principal, p, parent app.Project) error {
 	switch {
 	case p.Fork == nil || who.IsSystem():
 		return nil
+	case p.Fork.IsRemoved():
+		return CheckReserved(p)
 	case !p.Fork.IsOpen():
 		return app.Conflict("the fork %s isn't ready: 'ltc fork show %[1]s' says why", p.Name)
 	}
 	return CheckAccess(who, parent, p.Fork.Data)
+}
+
+// CheckReserved returns an ErrConflict if p is what a removed fork has left.
+func CheckReserved(p app.Project) error {
+	if !p.Fork.IsRemoved() {
+		return nil
+	}
+	return app.Conflict("%s was a fork of %s, and has expired or was removed: 'ltc fork add %[2]s %[1]s' creates it again, "+
+		"and 'ltc fork remove %[1]s --free-name' lets an ordinary project have the name", p.Name, p.Fork.Parent)
+}
+
+// BuildEgress returns the limit for a fork's builds, which need package registries: the fork's own rules, and those parts of its parent's
+// rules that are neither private addresses nor the cluster's machines.
+func BuildEgress(own, parent app.Egress, machines []netip.Addr) app.Egress {
+	outside := app.EgressRule{To: "public"}.Addresses()
+	for _, machine := range machines {
+		outside = withoutAddress(outside, machine)
+	}
+
+	own.Allow = slices.Clone(own.Allow)
+	for _, r := range parent.Allow {
+		for _, allowed := range r.Addresses() {
+			for _, part := range outside {
+				first := slices.MaxFunc([]netip.Addr{allowed.First, part.First}, netip.Addr.Compare)
+				last := slices.MinFunc([]netip.Addr{allowed.Last, part.Last}, netip.Addr.Compare)
+				if !last.Less(first) {
+					own.Allow = append(own.Allow, app.EgressRule{To: first.String() + "-" + last.String(), Protocol: r.Protocol, Ports: r.Ports})
+				}
+			}
+		}
+	}
+	return own
+}
+
+func withoutAddress(ranges []app.AddrRange, a netip.Addr) (rest []app.AddrRange) {
+	for _, r := range ranges {
+		if a.Less(r.First) || r.Last.Less(a) {
+			rest = append(rest, r)
+			continue
+		}
+		if r.First != a {
+			rest = append(rest, app.AddrRange{First: r.First, Last: a.Prev()})
+		}
+		if r.Last != a {
+			rest = append(rest, app.AddrRange{First: a.Next(), Last: r.Last})
+		}
+	}
+	return rest
 }

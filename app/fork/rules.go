@@ -131,6 +131,9 @@ var (
 
 // Host returns the host name, without a domain, that the fork p has in place of a route's host.
 func Host(p app.Project, host string) string {
+	if label, _, _ := strings.Cut(host, "."); strings.HasSuffix(label, "-"+p.Fork.Parent) { // templates add the cluster's domain
+		host = label
+	}
 	if strings.Contains(host, ".") {
 		return Label(strings.Replace(host, "*", "any", 1), "-"+p.Name)
 	}

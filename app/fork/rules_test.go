@@ -85,13 +85,14 @@ func TestDerivedAppsStayInTheirFork(t *testing.T) {
 
 func TestHost(t *testing.T) {
 	for host, want := range map[string]string{
-		"web-shop":         "web-staging",
-		"web-shop-8080":    "web-staging-8080",
-		"web-staging-8080": "web-staging-8080",
-		"shop":             "shop-staging",
-		"www.example.com":  "www-example-com-staging",
-		"*.example.com":    "any-example-com-staging",
-		"example.staging":  "example-staging-staging",
+		"web-shop":              "web-staging",
+		"web-shop-8080":         "web-staging-8080",
+		"web-staging-8080":      "web-staging-8080",
+		"web-shop.lattice.test": "web-staging",
+		"shop":                  "shop-staging",
+		"www.example.com":       "www-example-com-staging",
+		"*.example.com":         "any-example-com-staging",
+		"example.staging":       "example-staging-staging",
 	} {
 		if got := Host(stagingOfShop(), host); got != want {
 			t.Errorf("%s becomes %s, want %s", host, got, want)
@@ -157,6 +158,19 @@ func TestEgressIsWithinBothLimits(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestBuildEgress(t *testing.T) {
+	own := app.Egress{Allow: []app.EgressRule{{To: "10.0.0.9"}}}
+	parent := app.Egress{Allow: []app.EgressRule{{To: "any", Ports: []app.PortRange{{First: 443, Last: 443}}}}}
+	limit := BuildEgress(own, parent, []netip.Addr{netip.MustParseAddr("192.0.2.2")})
+	for to, want := range map[string]bool{
+		"192.0.2.1:443": true, "192.0.2.2:443": false, "192.0.2.3:443": true, "192.0.2.3:25": false, "10.0.0.1:443": false, "10.0.0.9:443": true,
+	} {
+		if got := limit.Allows("tcp", netip.MustParseAddrPort(to)); got != want {
+			t.Errorf("a build may connect to %s: %v", to, got)
+		}
+	}
 }
 
 func TestService(t *testing.T) {

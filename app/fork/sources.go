@@ -1,10 +1,12 @@
 package fork
 
 import (
+	"cmp"
 	"maps"
 	"path"
 	"slices"
 	"strings"
+	"time"
 
 	"lattice/app"
 )
@@ -77,4 +79,29 @@ func ChooseBackup(parent, what, name string, all []app.VolumeBackup) (chosen app
 			"or delete it with 'ltc volume backups remove %[1]s'", damaged.Name, what)
 	}
 	return chosen, nil
+}
+
+// CommonMoment returns the newest time of which parent has backups of all those sources that have any, or zero if there is none.
+func CommonMoment(parent string, sources []string, all []app.VolumeBackup) (newest time.Time) {
+	needed := map[string]bool{}
+	byMoment := map[time.Time]map[string]bool{}
+	for _, b := range all {
+		if b.Problem != "" || cmp.Or(b.Project, parent) != parent || !slices.Contains(sources, b.Source()) {
+			continue
+		}
+
+		at := b.At.UTC()
+		if byMoment[at] == nil {
+			byMoment[at] = map[string]bool{}
+		}
+		byMoment[at][b.Source()] = true
+		needed[b.Source()] = true
+	}
+
+	for at, found := range byMoment {
+		if len(found) == len(needed) && at.After(newest) {
+			newest = at
+		}
+	}
+	return newest
 }

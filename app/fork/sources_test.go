@@ -56,6 +56,12 @@ func TestChooseBackup(t *testing.T) {
 	forged.Project = "blog"
 	damaged := app.VolumeBackup{Name: "damaged.1", Project: "shop", Problem: "a damaged snapshot"}
 
+	for sources, want := range map[string]int64{"db.shop": 2, "db.shop web.shop": 1, "web.shop new.shop": 3} {
+		if got := fork.CommonMoment("shop", strings.Fields(sources), append(all, forged, damaged)); got.Unix() != want {
+			t.Errorf("the common moment of %s is %d, want %d", sources, got.Unix(), want)
+		}
+	}
+
 	for _, c := range []struct {
 		name string
 		more app.VolumeBackup

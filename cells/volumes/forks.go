@@ -108,10 +108,17 @@ func (v *Volumes) SharesImage(id string) bool { return v.sharedImage(id) != nil 
 // Spaces is described in cells.Volumes.
 func (v *Volumes) Spaces(id string) []diskspace.Space {
 	disk := diskspace.Measure(v.dir)
-	if im := v.sharedImage(id); im != nil {
-		return []diskspace.Space{disk, diskspace.Measure(im.dir.mount())}
+	im := v.sharedImage(id)
+	if im == nil {
+		return []diskspace.Space{disk}
 	}
-	return []diskspace.Space{disk}
+
+	unwritten := btrfs.Unwritten(im.dir.mount()) // it reaches the disk even if its writer is killed
+	spaces := []diskspace.Space{disk, diskspace.Measure(im.dir.mount())}
+	for i := range spaces {
+		spaces[i].Free = max(0, spaces[i].Free-unwritten)
+	}
+	return spaces
 }
 
 // lockSharedImage locks the image that has a locked volume of a fork. For any other volume, both results are nil.
@@ -296,7 +303,7 @@ func (v *Volumes) listForks() (all []app.ReportedVolume) {
 		for _, f := range im.rec.Forks {
 			r := app.ReportedVolume{ID: f.ID, VolumeKey: f.Key, SharedImage: name}
 			if im.failed {
-				r.Problem = "the image that it shares with the original can't be written to: see 'ltc doctor', or refresh the fork"
+				r.Problem = "the image that it shares with the original can't be written to: see 'ltc doctor'; removing the fork frees its space"
 			}
 			all = append(all, r)
 		}

@@ -2,7 +2,9 @@ package volumes_test
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
+	"os"
 	"slices"
 	"strings"
 	"syscall"
@@ -157,4 +159,18 @@ func TestForksLetGoOfAFailedImage(t *testing.T) {
 	c.eventually("the image has recovered", func() bool { return c.Reconcile(t.Context(), stop) == nil })
 	c.must(c.Ready(forkID, 0))
 	c.expect(forkID, "fork")
+}
+
+func TestRoomOfAForkCountsWhatIsNotOnTheDiskYet(t *testing.T) {
+	t.Parallel()
+	c := newCell(t, "a")
+	c.forkData(wish(dataID, "a", 0, ""))
+
+	data := make([]byte, 16<<20)
+	rand.Read(data)
+	before := c.Spaces(forkID)[1].Free
+	c.must(os.WriteFile(c.path(forkID, "unsynced"), data, 0o600))
+	if taken := before - c.Spaces(forkID)[1].Free; taken < 8<<20 {
+		t.Errorf("16 MiB have taken %d bytes", taken)
+	}
 }

@@ -209,5 +209,9 @@ func (c *composeCmd) open(ctx context.Context, services ...string) (apply.Compos
 		return p, nil, err
 	}
 	b, err := cmdutil.Client()
-	return p, newEngine(c.st, b, cmdutil.WaitFlags{Timeout: cmdutil.DefaultTimeout}), err
+	e := newEngine(c.st, b, cmdutil.WaitFlags{Timeout: cmdutil.DefaultTimeout})
+	if err == nil {
+		err = e.CheckComposeTarget(ctx, p)
+	}
+	return p, e, err
 }

@@ -239,6 +239,16 @@ func (d *deployCmd) confirmName(ctx context.Context, dir, name, project string) 
 }
 
 func (d *deployCmd) upload(ctx context.Context, tree *apply.WorkTree, r api.DeployUpload) (app.Deploy, error) {
+	projects, err := d.brain.Projects(ctx)
+	project, _, _ := strings.Cut(r.Name, "/")
+	withheld, refusal := tree.WithholdParentsData(projects, project)
+	if err := cmp.Or(err, refusal); err != nil {
+		return app.Deploy{}, err
+	}
+	for _, name := range withheld {
+		d.st.Info("note: ./%s isn't uploaded, because it has the data of the fork's parent", name)
+	}
+
 	var progress func(int64)
 	if d.st.Err.TTY && !d.st.Quiet {
 		progress = func(done int64) { fmt.Fprintf(d.st.Err, "\rUploading %s\x1b[K", human.Size(done)) }

@@ -118,7 +118,7 @@ func printFork(st *cmdutil.Streams, f app.ForkStatus, out cmdutil.Format) error 
 	var t cmdutil.Table
 	addRows(&t, "Project", f.Name+", a "+string(f.Purpose)+" of "+f.Parent)
 	addRows(&t, "Branch", f.Branch)
-	addRows(&t, "State", forkState(f), f.Progress)
+	addRows(&t, "State", forkState(f), f.Progress, f.Waiting)
 	addRows(&t, "URLs", f.URLs...)
 	switch {
 	case f.Public:
@@ -162,6 +162,8 @@ func forkState(f app.ForkStatus) string {
 	case f.State != app.ForkReady:
 	case f.Error != "":
 		return "has a problem"
+	case f.Waiting != "":
+		return "waiting"
 	case f.Asleep:
 		return "asleep"
 	}
@@ -274,14 +276,21 @@ URLs, and the volumes that the parent doesn't have. Its apps are down meanwhile.
 
 func newForkRemove(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "remove FORK…",
-		Short:   "Remove forks with their data",
+		Use:   "remove FORK…",
+		Short: "Remove forks with their data",
+		Long: `Remove forks with their data. The name of a removed or expired fork stays reserved for forks, so that a late
+deploy to it can't make an ordinary project with the parent's directories and connections.`,
 		Example: st.Program + " fork remove staging",
 		Args:    cmdutil.RangeArgs(1, -1, "a FORK"),
 	}
 
 	yes := cmd.Flags().BoolP("force", "f", false, "don't ask for confirmation")
+	free := cmd.Flags().Bool("free-name", false, "let an ordinary project have the name of a fork that is already gone")
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, names []string) error {
+		if *free {
+			return cmdutil.RemoveEach(st, "names", (*client.Client).FreeForkName, "The name %s is free.")(cmd, names)
+		}
+
 		for _, name := range names {
 			if _, err := c.Fork(ctx, name); err != nil {
 				return err

@@ -83,7 +83,8 @@ func (s *State) forkChange(p app.Project, made []app.StoredVolume) (c app.StoreC
 	}
 
 	for _, old := range s.records {
-		if old.Removing || !isReplacedInFork(p, old) {
+		hasSuccessor := slices.ContainsFunc(made, func(v app.StoredVolume) bool { return old.Is(v.VolumeKey) })
+		if old.Removing || !hasSuccessor || !isReplacedInFork(p, old) { // if the parent has lost its volume, this may be the last copy
 			continue
 		}
 		if s.held[old.ID] != "" || s.moves[old.ID] != "" {

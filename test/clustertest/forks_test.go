@@ -41,6 +41,9 @@ func newForkableShop(t *testing.T) *forkableShop {
 	})
 	c.Program("scrub", func(p *clustertest.Process) int {
 		c.scrubbing.Store(true)
+		if string(p.Secrets[0].Content) != "hush" {
+			t.Error("the scrub has a secret that the fork has chosen")
+		}
 		if !p.Sleep(20*time.Second) || c.scrubFails.Load() || os.WriteFile(rowsIn(p, "/data"), []byte("scrubbed"), 0o600) != nil {
 			p.Println("no such table")
 			return 3
@@ -119,7 +122,9 @@ func (c *forkableShop) expectGone(name string) {
 	if f, err := c.AwaitFork(c.t.Context(), name, func(string) {}); !errors.Is(err, app.ErrNotFound) {
 		c.t.Fatalf("%s is %s: %v", name, f.State, err)
 	}
-	left := fmt.Sprint((&victim{Cluster: c.Cluster, t: c.t}).stored(), must(c.Volumes(c.t.Context()))(c.t))
+	stored := (&victim{Cluster: c.Cluster, t: c.t}).stored()
+	stored.Projects = must(c.Projects(c.t.Context()))(c.t) // without the reserved name
+	left := fmt.Sprint(stored, must(c.Volumes(c.t.Context()))(c.t))
 	if strings.Contains(left, name) {
 		c.t.Errorf("%s has left something behind: %s", name, left)
 	}
@@ -171,8 +176,20 @@ func (c *forkableShop) testLife() {
 	for range 2 { // the name is free again
 		must(0, c.RemoveFork(ctx, "staging"))(t)
 		c.expectGone("staging")
+		must(c.SetSecret(ctx, "late.staging", []byte("x"), false))(t)
 		c.fork("staging")
 	}
+
+	must(c.SetStopped(ctx, "web.shop", true))(t)
+	time.Sleep(time.Minute)
+	for _, v := range must(c.Volumes(ctx))(t) {
+		if v.Project == "shop" {
+			must(0, c.RemoveVolume(ctx, v.ID))(t)
+		}
+	}
+	must(c.RefreshFork(ctx, "staging", app.ForkSource{}))(t)
+	c.await("staging", app.ForkReady, "")
+	c.expectRows("staging", "private") // the last copy
 
 	must(0, c.RemoveApp(ctx, "web.shop", true))(t)
 	time.Sleep(time.Minute)
@@ -267,6 +284,9 @@ func (c *forkableShop) testRights() {
 
 	must(0, editor.RemoveFork(ctx, "admins"))(t)
 	c.expectGone("admins")
+	c.expectError(onlyError(c.CreateTask(ctx, job)), "was a fork of shop")
+	c.expectError(editor.FreeForkName(ctx, "admins"), "ask an admin")
+	must(0, c.FreeForkName(ctx, "admins"))(t)
 	c.Create("web.admins", 0, app.Spec{})
 	c.expectError(onlyError(editor.App(ctx, "web.admins")), "not found")
 }
@@ -303,11 +323,16 @@ func (c *forkableShop) testScrub() {
 	c.fork("staging")
 	c.expectRows("staging", "scrubbed")
 	must(0, c.update("web.staging", newCode))(t)
+	tester := addUser(t, c.Cluster, "editor", "staging")
+	must(tester.SetSecret(ctx, "key.staging", []byte("own"), false))(t)
 	time.Sleep(time.Minute)
 	c.write("staging", "changed")
 
 	c.scrubFails.Store(true)
 	must(c.RefreshFork(ctx, "staging", app.ForkSource{}))(t)
+	c.scrubbing.Store(false)
+	c.Wait("the scrub runs", c.scrubbing.Load)
+	c.expectError(onlyError(tester.App(ctx, "web.staging")), "has to wait until the fork is ready")
 	c.await("staging", app.ForkFailed, "'ltc fork refresh staging'")
 	c.expectError(onlyError(c.App(ctx, "web.staging")), "not found")
 
@@ -316,9 +341,18 @@ func (c *forkableShop) testScrub() {
 	c.await("staging", app.ForkReady, "")
 	c.expectRows("staging", "scrubbed")
 	c.expectRows("shop", "private")
-	if c.server("staging").Getenv("CODE") != "new" {
-		t.Error("the fork has lost its own code")
+	if p := c.server("staging"); p.Getenv("CODE") != "new" || string(p.Secrets[0].Content) != "own" {
+		t.Error("the fork has lost its own code or secret")
 	}
+
+	c.scrubFails.Store(true)
+	must(c.RefreshFork(ctx, "staging", app.ForkSource{}))(t)
+	c.await("staging", app.ForkFailed, "exit code 3")
+	c.expectError(onlyError(c.ChangeForkSettings(ctx, "shop", app.ForkSettingsChange{Skip: &[]string{"dta"}})), "no app of shop mounts")
+	must(c.ChangeForkSettings(ctx, "shop", app.ForkSettingsChange{Skip: &[]string{"data"}, Scrub: &[]app.AppCommand{}}))(t)
+	must(c.RefreshFork(ctx, "staging", app.ForkSource{}))(t)
+	c.await("staging", app.ForkReady, "")
+	c.expectRows("staging", "")
 }
 
 func (c *forkableShop) testRestart() {
@@ -410,7 +444,7 @@ func (c *forkableShop) testDatabases() {
 func (a *apiTour) forks() {
 	await := func() { _, _ = a.c.AwaitFork(a.t.Context(), "copy", func(string) {}) }
 	a.do(`POST /apps {"name": "web.original", "image": "cluster/test"}`)
-	a.do(`PATCH /projects/original/fork-settings {"set": {"A": "1"}, "skip": ["cache"], "allow": ["dns"]}`)
+	a.do(`PATCH /projects/original/fork-settings {"set": {"A": "1"}, "skip": [], "allow": ["dns"]}`)
 	a.do(`POST /projects/original/forks {"name": "copy", "ttl": "1h"}`)
 	await()
 	a.do(`PATCH /forks/copy {"public": true}`)

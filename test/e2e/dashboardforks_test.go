@@ -2,15 +2,15 @@ package e2e
 
 import "strings"
 
-// forkProject forks the project of deployTemplate, changes the fork, and removes it.
+// forkProject forks the project of deployTemplate as its editor, changes the fork, and removes it.
 func (b *browser) forkProject(brain *host) {
 	b.open("/projects/wiki")
 	b.click("Fork this project")
 	b.clickOn("Fork", dialogButton)
 	b.until("the fork is ready", `document.querySelector('main dd')?.textContent.trim() === 'ready'`)
-	b.see("web-staging.")
+	b.see("web-staging-wiki.")
 
-	_, login, _ := strings.Cut(brain.ltc("fork", "show", "staging"), "password ")
+	_, login, _ := strings.Cut(brain.ltc("fork", "show", "staging-wiki"), "password ")
 	b.click("Show the password")
 	b.see(strings.Fields(login)[0])
 	b.review("fork")

@@ -28,7 +28,10 @@ func (r *run) canFork(variant string) bool {
 	case "remove":
 		return r.fork.name != ""
 	}
-	return r.fork.name != "" && r.fork.source.service == r.source.service
+
+	// A fork has no copy of a host path that its parent has only mounted later.
+	hasOtherPaths := r.source.has("host-nested") && r.fork.source.variable%2 != r.source.variable%2
+	return r.fork.name != "" && r.fork.source.service == r.source.service && !hasOtherPaths
 }
 
 func (r *run) useFork(variant string) error {

@@ -195,7 +195,20 @@ func Usage(subvolume string) (int64, error) {
 }
 
 // quotaFile returns the path of a file in sysfs about the quotas of dir's file system, or "".
-func quotaFile(dir, name string) string {
+func quotaFile(dir, name string) string { return sysfsFile(dir, "qgroups/"+name) }
+
+// Unwritten returns how many bytes of data the file system at dir has accepted but not yet allocated, or 0 if that is unknown. They
+// show in neither its free space nor its disk's.
+func Unwritten(dir string) (bytes int64) {
+	for _, name := range []string{"bytes_may_use", "bytes_reserved"} {
+		text, _ := os.ReadFile(sysfsFile(dir, "allocation/data/"+name))
+		n, _ := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
+		bytes += n
+	}
+	return bytes
+}
+
+func sysfsFile(dir, name string) string {
 	var args struct { // btrfs_ioctl_fs_info_args
 		_, _ uint64
 		id   [16]byte
@@ -206,5 +219,5 @@ func quotaFile(dir, name string) string {
 	}
 
 	id := args.id[:]
-	return fmt.Sprintf("/sys/fs/btrfs/%x-%x-%x-%x-%x/qgroups/%s", id[:4], id[4:6], id[6:8], id[8:10], id[10:], name)
+	return fmt.Sprintf("/sys/fs/btrfs/%x-%x-%x-%x-%x/%s", id[:4], id[4:6], id[6:8], id[8:10], id[10:], name)
 }

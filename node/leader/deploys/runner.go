@@ -258,7 +258,7 @@ func (r *Runner) describe(req Request) (app.Deploy, error) {
 
 	who, err := r.caller(d)
 	d.UserID = who.ID
-	return d, err
+	return d, cmp.Or(err, fork.CheckReserved(r.project(d.Project)))
 }
 
 // Run deploys, and writes the output to out, which may be nil, in whole lines. The error isn't part of the output, and

@@ -2,12 +2,14 @@ package deploys
 
 import (
 	"bytes"
+	"cmp"
 	"maps"
 	"slices"
 	"time"
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/app/fork"
 	"lattice/app/human"
 	"lattice/apply/compose"
 )
@@ -65,7 +67,7 @@ func (r *Runner) VariablesFor(who app.Principal, project string) (app.ProjectVar
 			vars.Values[name] = v
 		}
 	}
-	return r.withProvided(project, vars), err
+	return r.withProvided(project, vars), cmp.Or(err, fork.CheckReserved(r.project(project))) // local deploys ask for this first
 }
 
 // markForeign returns a copy of vars with app.Variable.Foreign set.

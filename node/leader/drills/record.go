@@ -101,6 +101,19 @@ func judgeFork(f app.ForkStatus, running int) string {
 	return ""
 }
 
+// untriedVolume returns the failure of a drill with a volume that only stopped apps mount, or "".
+func untriedVolume(f app.ForkStatus, apps []app.Status) string {
+	for _, d := range f.Data {
+		isTried := slices.ContainsFunc(apps, func(s app.Status) bool {
+			return s.App.DesiredInstances() > 0 && slices.ContainsFunc(s.App.Data(d.To.Index), func(m app.Data) bool { return m.Volume == d.To })
+		})
+		if !isTried && d.From.Writable() {
+			return fmt.Sprintf("no app has tried the data of %s, because that is stopped", d.App)
+		}
+	}
+	return ""
+}
+
 func problem(d app.Drill) app.Problem {
 	p := app.Problem{
 		What: "can't complete the restore drill of " + d.Project, Error: d.Error, Since: d.FailingSince, Project: d.Project,

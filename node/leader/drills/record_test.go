@@ -48,3 +48,13 @@ func TestEditorsOnlyChangeTheirOwnDrills(t *testing.T) {
 		}
 	}
 }
+
+func TestStoppedDatabaseIsUntried(t *testing.T) {
+	db := app.App{Name: "db.drill", Scale: app.Scale{Instances: 1}, Spec: app.Spec{Volumes: []app.Volume{{Source: "data", Path: "/data"}}}}
+	f := app.ForkStatus{Fork: app.Fork{Data: []app.ForkedData{{App: "db.shop", To: db.Data(0)[0].Volume}}}}
+	for _, db.Stopped = range []bool{false, true} {
+		if got := untriedVolume(f, []app.Status{{App: db}}); (got != "") != db.Stopped {
+			t.Errorf("stopped is %v, and the failure is %q", db.Stopped, got)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package drills
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -155,7 +156,8 @@ func (s *Set) try(ctx context.Context, d app.Drill, progress func(string)) resul
 	}
 
 	apps, _ := s.cfg.Scheduler.StatusesOf(s.cfg.Scheduler.AppNames(r.fork.Name))
-	r.failure = judgeFork(r.fork, len(slices.DeleteFunc(apps, func(a app.Status) bool { return a.RunningCount() == 0 })))
+	untried := untriedVolume(r.fork, apps)
+	r.failure = cmp.Or(judgeFork(r.fork, len(slices.DeleteFunc(apps, func(a app.Status) bool { return a.RunningCount() == 0 }))), untried)
 	if r.failure != "" || d.Check == nil {
 		return r
 	}

@@ -52,6 +52,9 @@ func (m *Manager) Create(ctx context.Context, parent string, r app.ForkRequest) 
 	if err := fork.CheckNewPreview(o.project, m.parentOf(o.project), m.cfg.Scheduler.Forks()); err != nil {
 		return app.ForkStatus{}, err
 	}
+	if err := m.clearReserved(ctx, name); err != nil {
+		return app.ForkStatus{}, err
+	}
 	if err := m.cfg.Scheduler.AddFork(o.project, apps); err != nil {
 		return app.ForkStatus{}, err
 	}
@@ -116,7 +119,8 @@ func (m *Manager) prepare(ctx context.Context, p app.Project) (o order, err erro
 	}
 
 	p.Fork.Data = fork.PlanData(p, o.apps, o.parent.Forks.Skip)
-	if err := fork.CheckSkipped(p, o.apps, o.parent.Forks.Skip); err != nil {
+	skip := o.parent.Forks.Skip
+	if err := cmp.Or(fork.CheckSkipNames(o.parent.Name, o.apps, skip), fork.CheckSkipped(p, o.apps, skip)); err != nil {
 		return o, err
 	}
 
@@ -134,7 +138,7 @@ func (m *Manager) makeWay(ctx context.Context, parent, name string) error {
 
 	rec, _ := m.records.Get(name)
 	switch f := m.cfg.Scheduler.Project(name).Fork; {
-	case f == nil || f.Parent != parent:
+	case f == nil || f.Parent != parent || f.IsRemoved():
 	case f.State == app.ForkRemoving, f.State == app.ForkFailed && !rec.Complete:
 		waiting, cancel := context.WithTimeout(ctx, patience)
 		defer cancel()
@@ -147,7 +151,13 @@ func (m *Manager) makeWay(ctx context.Context, parent, name string) error {
 		return fmt.Errorf("the fork %s %w: 'ltc fork refresh %[1]s' gives it new data", name, app.ErrExists)
 	}
 
-	if m.cfg.Deploys.HasProject(name) || m.cfg.Services.HasProject(name) {
+	f := m.cfg.Scheduler.Project(name).Fork
+	if f.IsRemoved() && f.Parent == parent { // its users keep their access
+		return nil
+	}
+
+	isOthers := f.IsRemoved() && !app.PrincipalFromContext(ctx).HasProject(f.Parent)
+	if isOthers || m.cfg.Deploys.HasProject(name) || m.cfg.Services.HasProject(name) {
 		return fmt.Errorf("the project %s %w: choose another name for the fork", name, app.ErrExists)
 	}
 	return m.cfg.CheckUnused(ctx, parent, name)
@@ -217,7 +227,7 @@ func (m *Manager) create(ctx context.Context, o order) error {
 func (m *Manager) copySecrets(ctx context.Context, o order) (leftOut []string, err error) {
 	for _, s := range m.cfg.Scheduler.Secrets() {
 		name := fork.Rename(o.project, s.Name)
-		if _, missing := m.cfg.Scheduler.NewestSecret(name); missing == nil || name == s.Name || o.project.Fork.Source.Empty {
+		if name == s.Name || o.project.Fork.Source.Empty {
 			continue
 		}
 
@@ -265,7 +275,10 @@ func (m *Manager) copyData(ctx context.Context, o order) (app.Project, error) {
 		p.Fork.Source = o.project.Fork.Source
 		p.Fork.Data = slices.Concat(earlier, copied.Data)
 		p.Fork.DataAt = copied.At
-		p.Fork.Notes = copied.Notes
+		p.Fork.Notes = slices.Clone(copied.Notes)
+		for _, d := range earlier {
+			p.Fork.Notes = append(p.Fork.Notes, fmt.Sprintf("volume %s wasn't refreshed, because the parent skips it or no longer mounts it", d.To))
+		}
 	})
 }
 
@@ -338,7 +351,7 @@ func (m *Manager) finish(ctx context.Context, o order, apps []app.App) error {
 	name := o.project.Name
 	err := m.editRecord(name, func(rec *record) {
 		rec.Complete = true
-		rec.Apps = nil
+		rec.Saved = nil
 	})
 	if err != nil {
 		return err
@@ -387,101 +400,4 @@ func (m *Manager) leftOutOfProject(parent app.Project) (all []string) {
 		all = append(all, "the project's automatic updates")
 	}
 	return all
-}
-
-// Refresh implements server.Forks. Volumes that the parent doesn't have stay as they are.
-func (m *Manager) Refresh(ctx context.Context, name string, source app.ForkSource) (app.ForkStatus, error) {
-	p, err := m.changeable(ctx, name)
-	if err := cmp.Or(err, source.Validate()); err != nil {
-		return app.ForkStatus{}, err
-	}
-	if p.Fork.Source.Empty || !source.HasData() {
-		return app.ForkStatus{}, app.Invalid("only a fork with its parent's secrets can be refreshed, and only with data: "+
-			"remove %s, and create it again", name)
-	}
-
-	before := p.Fork
-	p.Fork = new(*before)
-	p.Fork.Source = source
-	o, err := m.prepare(ctx, p)
-	if err == nil {
-		err = m.lock(ctx)
-	}
-	if err != nil {
-		return app.ForkStatus{}, err
-	}
-	defer m.requests.Unlock()
-
-	if err := cmp.Or(m.checkRefresh(name, before), m.cfg.Services.CheckRefresh(p)); err != nil {
-		return app.ForkStatus{}, err
-	}
-	_, err = m.edit(name, func(p *app.Project) {
-		p.Fork.State = app.ForkRefreshing
-		p.Fork.Error = ""
-	})
-	if err != nil {
-		return app.ForkStatus{}, err
-	}
-
-	m.begin(app.PrincipalFromContext(ctx), name, func(ctx context.Context, progress func(string)) error {
-		o.progress = progress
-		return m.refresh(ctx, o, before.IsOpen())
-	})
-	return m.Get(ctx, name)
-}
-
-func (m *Manager) checkRefresh(name string, seen *app.Fork) error {
-	rec, _ := m.records.Get(name)
-	isDeploying := slices.ContainsFunc(m.cfg.Deploys.Deploys(name), func(d app.Deploy) bool { return !d.Ended() })
-	switch {
-	case !seen.IsSettled() || isDeploying || m.cfg.Scheduler.Project(name).Fork != seen:
-		return app.Conflict("the fork %s is being changed: try again when that has ended", name)
-	case !rec.Complete:
-		return app.Conflict("the fork %s was never created: try again with 'ltc fork add %s %[1]s'", name, seen.Parent)
-	}
-	return nil
-}
-
-// refresh takes the fork's apps away while it has data that isn't scrubbed. isScrubbed describes the data that it has so far.
-func (m *Manager) refresh(ctx context.Context, o order, isScrubbed bool) error {
-	name := o.project.Name
-	own, err := m.saveApps(name)
-	if err != nil {
-		return err
-	}
-
-	o.progress("Stopping the apps")
-	if err := m.stop(ctx, name); err != nil {
-		return err
-	}
-	if err := m.removeContainers(ctx, name); err != nil {
-		return err
-	}
-
-	o.project, err = m.copyData(ctx, o)
-	if err == nil && len(o.scrubCommands()) > 0 {
-		_, err = m.copySecrets(ctx, o) // the parent's code may need new ones
-	}
-	if err == nil {
-		parents, _ := o.derive()
-		err = m.scrub(ctx, o, parents)
-	}
-
-	hasFormerData := isScrubbed && errors.Is(err, errNotCopied) && ctx.Err() == nil
-	if err != nil && !hasFormerData {
-		return err
-	}
-	if err := m.install(ctx, name, own); err != nil {
-		return err
-	}
-	return errors.Join(err, m.finish(ctx, o, own))
-}
-
-// saveApps stores the apps of a fork in its record, unless an earlier refresh has left them there, and returns them.
-func (m *Manager) saveApps(name string) ([]app.App, error) {
-	if rec, _ := m.records.Get(name); rec.Apps != nil {
-		return rec.Apps, nil
-	}
-	apps := append([]app.App{}, m.appsIn(name)...)
-	return apps, m.editRecord(name, func(rec *record) { rec.Apps = apps })
 }

@@ -1,7 +1,7 @@
 // Package forks creates, refreshes and removes the forks of projects. Previews, rehearsals and restore drills all use it.
 //
 // The scheduler stores each fork in its project, and enforces the rules of package app/fork. Here, each fork has at most one job at
-// a time: create.go and remove.go have the jobs, and serve.go finishes those of earlier terms and removes expired forks.
+// a time: create.go, refresh.go and remove.go have the jobs, and serve.go finishes those of earlier terms and removes expired forks.
 package forks
 
 import (
@@ -71,8 +71,8 @@ type record struct {
 	Password string `json:"password" secret:"value"`
 	StoreID  string `json:"store_id"` // Config.StoreID when the fork's state and expiry were last known to be current
 
-	Complete bool      `json:"complete,omitempty"` // the fork has been created, so it may have data of its own
-	Apps     []app.App `json:"apps,omitzero"`      // the fork's apps, while a refresh has removed them
+	Complete bool   `json:"complete,omitempty"` // the fork has been created, so it may have data of its own
+	Saved    *saved `json:"saved,omitempty"`    // until a refresh has succeeded
 
 	Error string `json:"error,omitempty" secret:"value"` // the details of app.Fork.Error, which may quote data
 }
@@ -160,7 +160,7 @@ func (m *Manager) Await(ctx context.Context, name string, progress func(string))
 
 func (m *Manager) project(name string) (app.Project, error) {
 	p := m.cfg.Scheduler.Project(name)
-	if p.Fork == nil {
+	if p.Fork == nil || p.Fork.IsRemoved() {
 		return p, fmt.Errorf("fork %.100q %w: 'ltc fork list' shows the forks", name, app.ErrNotFound)
 	}
 	return p, nil
@@ -200,6 +200,9 @@ func (m *Manager) status(p app.Project) app.ForkStatus {
 		s.URLs = append(s.URLs, a.URLs...)
 		running += a.RunningCount()
 		sleeping += a.SleepingCount()
+		if s.State == app.ForkReady {
+			s.Waiting = cmp.Or(s.Waiting, waitingReason(a))
+		}
 	}
 	s.Asleep = running > 0 && sleeping == running
 
@@ -211,12 +214,22 @@ func (m *Manager) status(p app.Project) app.ForkStatus {
 	return s
 }
 
+// waitingReason says why an instance of an app can't run on any cell, or returns "".
+func waitingReason(s app.Status) string {
+	for _, in := range s.Instances {
+		if !in.Started() && (in.Unplaceable() || in.Cause == app.CauseVolume) {
+			return in.Name() + ": " + in.Reason
+		}
+	}
+	return ""
+}
+
 // edit stores a change of a fork. Once a fork is being removed, nothing changes its state.
 func (m *Manager) edit(name string, change func(*app.Project)) (app.Project, error) {
 	defer m.changed.Notify()
 
 	_, err := m.cfg.Scheduler.ChangeProject(context.Background(), name, func(p app.Project) app.Project {
-		if p.Fork != nil && p.Fork.State != app.ForkRemoving {
+		if p.Fork != nil && p.Fork.State != app.ForkRemoving && !p.Fork.IsRemoved() {
 			p.Fork = new(*p.Fork)
 			change(&p)
 		}
@@ -334,6 +347,9 @@ func (m *Manager) checkSettings(who app.Principal, p app.Project, c app.ForkSett
 	err := app.ProjectVariables{}.With(app.VariablesChange{Set: values}, who.Owner(), time.Now()).Validate()
 	if c.Allow != nil {
 		err = cmp.Or(err, fork.CheckAllowed(p, *c.Allow))
+	}
+	if c.Skip != nil {
+		err = cmp.Or(err, fork.CheckSkipNames(p.Name, m.appsIn(p.Name), *c.Skip))
 	}
 	if c.Previews != nil {
 		err = cmp.Or(err, m.cfg.CheckPreviews(who, p, *c.Previews))

@@ -11,6 +11,8 @@ import (
 	"lattice/internal/backoff"
 )
 
+const maxReservedNames = 200
+
 // Remove implements server.Forks. reason ends the sentence "the fork was removed …" in the event.
 func (m *Manager) Remove(ctx context.Context, name, reason string) error {
 	if err := m.lock(ctx); err != nil {
@@ -63,9 +65,65 @@ func (m *Manager) beginDeletion(name string) {
 		if err := m.records.Delete(name); err != nil {
 			return err
 		}
-		_, err = m.cfg.Scheduler.ChangeProject(ctx, name, func(app.Project) app.Project { return app.Project{Name: name} })
+		_, err = m.cfg.Scheduler.ChangeProject(ctx, name, remains)
 		return err
 	})
+}
+
+// remains returns what is left of a removed fork. Only a name that a user has chosen stays reserved.
+func remains(p app.Project) app.Project {
+	if p.Fork.Purpose != app.ForkManual {
+		return app.Project{Name: p.Name}
+	}
+	f := app.Fork{Parent: p.Fork.Parent, Purpose: app.ForkManual, State: app.ForkRemoved, ExpiresAt: time.Now().UTC()}
+	return app.Project{Name: p.Name, Egress: &app.Egress{}, Fork: &f}
+}
+
+// FreeName implements server.Forks.
+func (m *Manager) FreeName(ctx context.Context, name string) error {
+	if err := m.lock(ctx); err != nil {
+		return err
+	}
+	defer m.requests.Unlock()
+
+	switch who := app.PrincipalFromContext(ctx); {
+	case !who.CanEdit() || !who.HasAllProjects():
+		return app.Forbidden("%s only has access to %s, and can't free a name for others: ask an admin", who.Name, who.ProjectsText())
+	case !m.cfg.Scheduler.Project(name).Fork.IsRemoved():
+		return fmt.Errorf("removed fork %.100q %w", name, app.ErrNotFound)
+	}
+	return m.free(ctx, name)
+}
+
+func (m *Manager) free(ctx context.Context, name string) error {
+	err := m.clearReserved(ctx, name)
+	if err == nil {
+		_, err = m.cfg.Scheduler.ChangeProject(ctx, name, func(app.Project) app.Project { return app.Project{Name: name} })
+	}
+	return err
+}
+
+// clearReserved deletes the secrets and images that users have meant for a removed fork. The caller holds m.requests.
+func (m *Manager) clearReserved(ctx context.Context, name string) error {
+	sched := m.cfg.Scheduler
+	isInUse := len(m.volumesIn(name)) > 0 || sched.HasContainers(name) // a restored brain may not know that the name was freed
+	if isInUse || !sched.Project(name).Fork.IsRemoved() {
+		return nil
+	}
+	return m.empty(app.WithPrincipal(ctx, app.System()), name)
+}
+
+// surplusNames returns the reserved names beyond the last maxReservedNames of each parent. It sorts removed.
+func surplusNames(removed []app.Project) (names []string) {
+	slices.SortStableFunc(removed, func(a, b app.Project) int { return b.Fork.ExpiresAt.Compare(a.Fork.ExpiresAt) })
+	count := map[string]int{}
+	for _, p := range removed {
+		count[p.Fork.Parent]++
+		if count[p.Fork.Parent] > maxReservedNames {
+			names = append(names, p.Name)
+		}
+	}
+	return names
 }
 
 // empty deletes everything in a fork's project. Nothing else can be there, because the name was unused when the fork got it.
@@ -86,10 +144,8 @@ func (m *Manager) empty(ctx context.Context, name string) error {
 			errs = append(errs, m.cfg.Scheduler.Volumes().RemoveVolume(ctx, v.ID))
 		}
 	}
-	for _, s := range m.cfg.Scheduler.Secrets() {
-		if app.ProjectOf(s.Name) == name {
-			errs = append(errs, m.cfg.Secrets.RemoveSecret(ctx, s.Name))
-		}
+	for _, s := range m.secretsIn(name) {
+		errs = append(errs, m.cfg.Secrets.RemoveSecret(ctx, s.Name))
 	}
 
 	errs = append(errs, m.cfg.Services.Purge(name), m.cfg.Deploys.Purge(name), m.cfg.Images.Purge(ctx, name))

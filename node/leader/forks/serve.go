@@ -108,6 +108,12 @@ func (m *Manager) sweep(ctx context.Context) {
 			m.cfg.Log.Warn("can't update a fork", "fork", p.Name, "err", err)
 		}
 	}
+
+	for _, name := range surplusNames(m.cfg.Scheduler.RemovedForks()) {
+		if err := m.free(ctx, name); err != nil && ctx.Err() == nil {
+			m.cfg.Log.Warn("can't free the name of a removed fork", "fork", name, "err", err)
+		}
+	}
 }
 
 // isUnwell reports whether an app is stopped, or has an instance that hasn't been ready for a minute and hasn't succeeded either.
@@ -200,7 +206,7 @@ func (m *Manager) settle(ctx context.Context, name string, failure error) error 
 		}
 	case !p.Fork.IsOpen():
 		advice = fmt.Sprintf("\nIts apps return when 'ltc fork refresh %s' succeeds.", name)
-		if _, err = m.saveApps(name); err == nil {
+		if _, err = m.save(name); err == nil {
 			err = m.removeContainers(ctx, name)
 		}
 	case errors.Is(failure, errNotCopied):

@@ -29,6 +29,10 @@ func (b *Backups) planFork(ctx context.Context, p app.Project) (*forkJob, error)
 		return nil, err
 	}
 
+	if source.Backup == app.LatestBackup {
+		backups = j.upToCommonMoment(backups)
+	}
+
 	var current []string
 	for _, item := range j.items {
 		part := &forkPart{ForkItem: item}
@@ -48,6 +52,7 @@ func (b *Backups) planFork(ctx context.Context, p app.Project) (*forkJob, error)
 		case item.Err != nil:
 			return nil, item.Err
 		case item.Cell == "":
+			j.note("%s doesn't exist, so nothing was copied to %s", item.From, item.To)
 			continue
 		default:
 			current = append(current, item.From.String())
@@ -100,13 +105,8 @@ func (j *forkJob) listBackups(ctx context.Context) ([]app.VolumeBackup, error) {
 // useBackup sets part.backup, unless the parent's backups need not have that data.
 func (j *forkJob) useBackup(ctx context.Context, part *forkPart, all []app.VolumeBackup) (err error) {
 	f := j.project.Fork
-	var what string
-	switch from := part.From; {
-	case from.Mount.IsGranted():
-		what = app.DirectoryName(f.Parent, part.Cell, from.Mount.Source)
-	case from.Kind == app.DataVolume && app.ProjectOf(from.Volume.Owner()) == f.Parent:
-		what = from.Volume.String()
-	default:
+	what := j.backupSource(part.ForkItem)
+	if what == "" {
 		return nil
 	}
 
@@ -125,6 +125,41 @@ func (j *forkJob) useBackup(ctx context.Context, part *forkPart, all []app.Volum
 	part.Bytes = part.backup.Bytes
 	j.includeMoment(part.backup.At)
 	return app.Mounts{Project: j.vc.sched.Project(f.Parent)}.CheckBackup(app.PrincipalFromContext(ctx), part.backup)
+}
+
+// backupSource returns the app.VolumeBackup.Source of an item, or "" if the parent's backups never have it.
+func (j *forkJob) backupSource(item *volumes.ForkItem) string {
+	parent := j.project.Fork.Parent
+	switch from := item.From; {
+	case from.Mount.IsGranted():
+		return app.DirectoryName(parent, item.Cell, from.Mount.Source)
+	case from.Kind == app.DataVolume && app.ProjectOf(from.Volume.Owner()) == parent:
+		return from.Volume.String()
+	}
+	return ""
+}
+
+// upToCommonMoment drops the backups that are newer than the last one of all the data, as a restore of the project does.
+func (j *forkJob) upToCommonMoment(all []app.VolumeBackup) []app.VolumeBackup {
+	var sources []string
+	for _, item := range j.items {
+		if !item.Static {
+			sources = append(sources, j.backupSource(item))
+		}
+	}
+
+	at := fork.CommonMoment(j.project.Fork.Parent, sources, all)
+	if at.IsZero() {
+		j.note("the backups are from different moments: 'ltc volume backup --project %s' makes them together", j.project.Fork.Parent)
+		return all
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(b app.VolumeBackup) bool {
+		isNewer := b.Problem == "" && b.At.After(at) && slices.Contains(sources, b.Source())
+		if isNewer {
+			j.note("%s has a newer backup, which the other data lacks", b.Source())
+		}
+		return isNewer
+	})
 }
 
 // useSnapshot sets part.snapshot, unless that data can do without.

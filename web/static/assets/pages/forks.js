@@ -16,9 +16,10 @@ export function useForks() {
   return { all: value, error, load };
 }
 
-function State({ fork: { state, error, asleep, progress } }) {
+function State({ fork: { state, error, asleep, progress, waiting } }) {
   let [dot, text] = ['warn', progress || state];
   if (state === 'ready') [dot, text] = asleep ? ['muted', 'asleep'] : ['ok', 'ready'];
+  if (waiting) [dot, text] = ['warn', 'waiting'];
   if (error && state !== 'removing') [dot, text] = ['bad', state === 'ready' ? 'has a problem' : state];
   return html`<span class="dot ${dot}"></span> ${text}`;
 }
@@ -95,6 +96,7 @@ export function AboutFork({ project, forks: { all, load } }) {
   if (!fork) return null;
   const rows = [
     ['State', html`<${State} fork=${fork} />`],
+    ['Waiting', fork.waiting],
     ['Branch', fork.branch],
     ['Login', fork.public ? 'none: the fork is public' : html`<${Login} name=${project} />`],
     ['Data', fork.data_at ? 'from ' + moment(fork.data_at) : 'none'],

@@ -1,0 +1,177 @@
+package forks
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"lattice/app"
+)
+
+// saved is what a fork had before a refresh. The scrub runs with the parent's apps and secrets, because an editor of only the fork
+// could make it miss the data otherwise.
+type saved struct {
+	Apps    []app.App          `json:"apps"`
+	Secrets []app.StoredSecret `json:"secrets"`
+	Volumes []string           `json:"volumes"` // IDs; later volumes may not be scrubbed
+}
+
+// Refresh implements server.Forks. Volumes that the parent doesn't have stay as they are.
+func (m *Manager) Refresh(ctx context.Context, name string, source app.ForkSource) (app.ForkStatus, error) {
+	p, err := m.changeable(ctx, name)
+	if err := cmp.Or(err, source.Validate()); err != nil {
+		return app.ForkStatus{}, err
+	}
+	if p.Fork.Source.Empty || !source.HasData() {
+		return app.ForkStatus{}, app.Invalid("only a fork with its parent's secrets can be refreshed, and only with data: "+
+			"remove %s, and create it again", name)
+	}
+
+	before := p.Fork
+	p.Fork = new(*before)
+	p.Fork.Source = source
+	o, err := m.prepare(ctx, p)
+	if err == nil {
+		err = m.lock(ctx)
+	}
+	if err != nil {
+		return app.ForkStatus{}, err
+	}
+	defer m.requests.Unlock()
+
+	if err := cmp.Or(m.checkRefresh(name, before), m.cfg.Services.CheckRefresh(p)); err != nil {
+		return app.ForkStatus{}, err
+	}
+	_, err = m.edit(name, func(p *app.Project) {
+		p.Fork.State = app.ForkRefreshing
+		p.Fork.Error = ""
+	})
+	if err != nil {
+		return app.ForkStatus{}, err
+	}
+
+	m.begin(app.PrincipalFromContext(ctx), name, func(ctx context.Context, progress func(string)) error {
+		o.progress = progress
+		return m.refresh(ctx, o, before.IsOpen())
+	})
+	return m.Get(ctx, name)
+}
+
+func (m *Manager) checkRefresh(name string, seen *app.Fork) error {
+	rec, _ := m.records.Get(name)
+	isDeploying := slices.ContainsFunc(m.cfg.Deploys.Deploys(name), func(d app.Deploy) bool { return !d.Ended() })
+	switch {
+	case !seen.IsSettled() || isDeploying || m.cfg.Scheduler.Project(name).Fork != seen:
+		return app.Conflict("the fork %s is being changed: try again when that has ended", name)
+	case !rec.Complete:
+		return app.Conflict("the fork %s was never created: try again with 'ltc fork add %s %[1]s'", name, seen.Parent)
+	}
+	return nil
+}
+
+// refresh takes the fork's apps away while it has data that isn't scrubbed. isScrubbed describes the data that it has so far.
+func (m *Manager) refresh(ctx context.Context, o order, isScrubbed bool) error {
+	name := o.project.Name
+	own, err := m.save(name)
+	if err != nil {
+		return err
+	}
+
+	o.progress("Stopping the apps")
+	if err := m.stop(ctx, name); err != nil {
+		return err
+	}
+	if err := m.removeContainers(ctx, name); err != nil {
+		return err
+	}
+	if err := m.removeUnscrubbed(ctx, name, own); err != nil {
+		return err
+	}
+
+	o.project, err = m.copyData(ctx, o)
+	if err == nil && len(o.scrubCommands()) > 0 {
+		_, err = m.copySecrets(ctx, o)
+	}
+	if err == nil {
+		parents, _ := o.derive()
+		err = m.scrub(ctx, o, parents)
+	}
+
+	hasFormerData := isScrubbed && errors.Is(err, errNotCopied) && ctx.Err() == nil
+	if err != nil && !hasFormerData {
+		return err
+	}
+	if err := m.restore(ctx, name, own); err != nil {
+		return err
+	}
+	return errors.Join(err, m.finish(ctx, o, own.Apps))
+}
+
+// save stores what a fork has in its record, unless an earlier refresh has left that there, and returns it.
+func (m *Manager) save(name string) (*saved, error) {
+	if rec, _ := m.records.Get(name); rec.Saved != nil {
+		return rec.Saved, nil
+	}
+
+	own := &saved{Apps: m.appsIn(name), Secrets: m.secretsIn(name)}
+	for _, v := range m.volumesIn(name) {
+		own.Volumes = append(own.Volumes, v.ID)
+	}
+	return own, m.editRecord(name, func(rec *record) { rec.Saved = own })
+}
+
+// secretsIn returns the current versions of a project's secrets, including those of its services.
+func (m *Manager) secretsIn(project string) (all []app.StoredSecret) {
+	for _, s := range m.cfg.Scheduler.Secrets() {
+		if v, err := m.cfg.Scheduler.NewestSecret(s.Name); err == nil && app.ProjectOf(s.Name) == project {
+			all = append(all, v)
+		}
+	}
+	return all
+}
+
+// removeUnscrubbed deletes the copies that a failed refresh has made. The next refresh may not replace all of them.
+func (m *Manager) removeUnscrubbed(ctx context.Context, name string, own *saved) error {
+	data := m.cfg.Scheduler.Project(name).Fork.Data
+	var ids []string
+	for _, v := range m.volumesIn(name) {
+		isCopy := slices.ContainsFunc(data, func(d app.ForkedData) bool { return v.Is(d.To) })
+		if isCopy && !v.Removing && !slices.Contains(own.Volumes, v.ID) {
+			ids = append(ids, v.ID)
+		}
+	}
+	return m.cfg.Scheduler.Volumes().RemoveUnmounted(ctx, ids)
+}
+
+// restore gives a fork its own secrets and apps back, and names the new volumes that these don't mount.
+func (m *Manager) restore(ctx context.Context, name string, own *saved) error {
+	err := m.removeContainers(ctx, name)
+	for _, now := range m.secretsIn(name) {
+		isOwn := slices.ContainsFunc(own.Secrets, func(s app.StoredSecret) bool { return s.Name == now.Name })
+		if err == nil && !isOwn {
+			err = m.cfg.Secrets.RemoveSecret(ctx, now.Name)
+		}
+	}
+	for _, s := range own.Secrets {
+		if now, _ := m.cfg.Scheduler.NewestSecret(s.Name); err == nil && now.Version != s.Version {
+			err = m.cfg.Scheduler.RestoreSecret(s)
+		}
+	}
+	if err == nil {
+		err = m.install(ctx, name, own.Apps)
+	}
+	if err != nil {
+		return err
+	}
+
+	var notes []string
+	for _, v := range m.volumesIn(name) {
+		if len(v.Apps) == 0 && !v.Removing && !slices.Contains(own.Volumes, v.ID) {
+			notes = append(notes, fmt.Sprintf("no app of the fork mounts volume %s: deploy the parent's files, or fork again", v.VolumeKey))
+		}
+	}
+	_, err = m.edit(name, func(p *app.Project) { p.Fork.Notes = slices.Concat(p.Fork.Notes, notes) })
+	return err
+}
