@@ -13600,9 +13600,6 @@ components:
         busy:
           description: 'with `busy`: APP/INDEX of an instance that isn''t idle.'
           type: string
-        free_memory:
-          description: '`free_memory` leaves the mode to the cell, which only freezes the instance if the whole group can move to the cell''s swap.'
-          type: boolean
     SleepState:
       description: |-
         A SleepState is how far an instance is from sleeping.

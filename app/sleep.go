@@ -39,7 +39,7 @@ func (a *App) SleepPolicy(p Project) SleepPolicy {
 	after := cmp.Or(a.SleepAfter, p.SleepAfter)
 	mode := cmp.Or(a.SleepMode, p.SleepMode)
 	if p.Fork != nil {
-		after, mode = p.SleepAfter, p.SleepMode
+		after, mode = p.SleepAfter, cmp.Or(p.SleepMode, SleepStop) // in swap, a small fork keeps a third of its memory
 	}
 
 	if after == 0 || mode == SleepNever || a.HostNetwork || a.Origin.OneOff {
@@ -65,9 +65,6 @@ type SleepOrder struct {
 
 	Elsewhere Elsewhere `json:"elsewhere,omitempty"`
 	Busy      string    `json:"busy,omitempty"` // with ElsewhereBusy: APP/INDEX of an instance that isn't idle
-
-	// FreeMemory leaves the mode to the cell, which only freezes the instance if the whole group can move to the cell's swap.
-	FreeMemory bool `json:"free_memory,omitempty"`
 }
 
 // Elsewhere is the state of a group's instances on other cells, or empty if there are no such instances.

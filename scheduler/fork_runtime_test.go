@@ -76,7 +76,7 @@ func TestCellsGetTheLimitsOfForks(t *testing.T) {
 func TestSleepingForksReserveNoMemory(t *testing.T) {
 	s := startWithRunningFork(t)
 	order := reportRunning(t, s, "a").Assignments[0].Sleep
-	if order == nil || !order.FreeMemory || order.After != app.Duration(time.Hour) {
+	if order == nil || !order.Stop || order.After != app.Duration(time.Hour) {
 		t.Fatalf("got the order %+v, want the fork's settings instead of the app's", order)
 	}
 

@@ -77,8 +77,6 @@ func (s *Scheduler) addSleepOrders(cell string, assignments []wire.Assignment) {
 		if !known {
 			order.Group = slices.Sorted(maps.Keys(s.index.sleepers[group]))
 			order.Elsewhere, order.Busy = s.sleepElsewhere(cell, order.Group)
-			p := s.projects[app.ProjectOf(as.App.Name)]
-			order.FreeMemory = p.Fork != nil && p.SleepMode == ""
 			byGroup[group] = order
 		}
 

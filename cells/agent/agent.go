@@ -382,7 +382,6 @@ func (a *Agent) reconcile(ctx context.Context, w wire.CellDesiredState) {
 
 	a.cfg.PrivateNetwork.Join(ctx, w.Network)
 	assignments := slices.Concat(w.Assignments, w.Stopped, w.Tasks)
-	chooseSleepModes(assignments, sync.OnceValue(a.hasSwap))
 
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/app/wire"
 	"lattice/cells/agent/lifecycle"
 	"lattice/internal/backoff"
 	"lattice/internal/notify"
@@ -30,19 +29,6 @@ type sleepGroup struct {
 	changed notify.Broadcast            // a member's status or phase, or the connection to the brain
 	members atomic.Pointer[[]*instance] // replaced under Agent.mu, and never modified
 }
-
-// chooseSleepModes replaces the orders that have app.SleepOrder.FreeMemory. A group on several cells always stops, because these may
-// differ in swap, and a frozen app would wake with broken connections to a stopped app.
-func chooseSleepModes(assignments []wire.Assignment, hasSwap func() bool) {
-	for i := range assignments {
-		if as := &assignments[i]; as.Sleep != nil && as.Sleep.FreeMemory {
-			as.Sleep = new(*as.Sleep)
-			as.Sleep.Stop = as.Sleep.Elsewhere != "" || !hasSwap()
-		}
-	}
-}
-
-func (a *Agent) hasSwap() bool { return a.cfg.HostStatus != nil && a.cfg.HostStatus().SwapMB > 0 }
 
 // joinSleepGroup sets in.group. The caller must hold a.mu.
 func (a *Agent) joinSleepGroup(in *instance) {

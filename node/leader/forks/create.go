@@ -82,7 +82,7 @@ func validate(r app.ForkRequest) error {
 
 // newProject returns the settings of a new fork.
 func newProject(parent app.Project, who app.Principal, r app.ForkRequest, password string, now time.Time) app.Project {
-	p := app.Project{Name: r.Name, SleepAfter: app.Duration(app.DefaultForkSleep)}
+	p := app.Project{Name: r.Name, SleepAfter: app.Duration(app.DefaultForkSleep), SleepMode: app.SleepStop}
 	p.VolumeSettings.SizeMB = parent.VolumeSettings.SizeMB
 	p.Fork = &app.Fork{
 		Parent: parent.Name, Purpose: cmp.Or(r.Purpose, app.ForkManual), Branch: r.Branch, User: who.Name, Source: r.Source,

@@ -27,7 +27,8 @@ type result struct {
 	ToDump  *float64 `json:"fork_ratio_to_dump"`
 	ToSmall *float64 `json:"fork_ratio_2g_to_50m"`
 	Disk    *float64 `json:"disk_ratio"`
-	Memory  *float64 `json:"memory_ratio_20_forks"` // with or without swap, whichever is worse
+	Memory  *float64 `json:"memory_ratio_20_forks"` // forks stop, with or without swap
+	Frozen  *float64 `json:"memory_ratio_frozen"`   // with --sleep-mode freeze and swap
 	Failed  *int64   `json:"parent_failed_requests"`
 }
 

@@ -15,7 +15,7 @@ import (
 	"lattice/test/lab"
 )
 
-// measureMany makes n forks while the parent serves requests, and then lets them sleep without swap and with it. Their memory is
+// measureMany makes n forks while the parent serves requests, and then lets them sleep as usual, and frozen in swap. Their memory is
 // that of their containers, plus what Lattice's processes have grown by.
 func (m *machine) measureMany(ctx context.Context, n int, swap lab.SwapFile, r *result) error {
 	base := m.ownMemory()
@@ -28,22 +28,14 @@ func (m *machine) measureMany(ctx context.Context, n int, swap lab.SwapFile, r *
 		return err
 	}
 
-	noSwap := []string{"--sleep-after", "2s"}
-	withSwap := []string{"--sleep-after", "3s"}
-	if kb, _ := lab.ReadNumber("/proc/meminfo", "SwapTotal:"); kb > 0 {
-		log.Print("this machine has swap, so the sleep modes are set by hand")
-		noSwap = append(noSwap, "--sleep-mode", "stop")
-		withSwap = append(withSwap, "--sleep-mode", "freeze")
-	}
-
-	if err := m.sleep(ctx, forks, "stopped", noSwap); err != nil {
+	if err := m.sleep(ctx, forks, "stopped", []string{"--sleep-after", "2s"}); err != nil {
 		return err
 	}
 	stopped, err := m.forkMemory(ctx, base)
 	if err := errors.Join(err, swap.TurnOn()); err != nil {
 		return err
 	}
-	if err := m.sleep(ctx, forks, "in swap", withSwap); err != nil {
+	if err := m.sleep(ctx, forks, "in swap", []string{"--sleep-after", "3s", "--sleep-mode", "freeze"}); err != nil {
 		return err
 	}
 	swapped, err := m.forkMemory(ctx, base)
@@ -51,8 +43,9 @@ func (m *machine) measureMany(ctx context.Context, n int, swap lab.SwapFile, r *
 		return err
 	}
 
-	log.Printf("%d forks take %d MiB awake, %d MiB asleep without swap, and %d MiB with swap", n, awake>>20, stopped>>20, swapped>>20)
-	r.Memory = ratio(max(stopped, swapped), awake)
+	log.Printf("%d forks take %d MiB awake, %d MiB asleep, and %d MiB frozen in swap", n, awake>>20, stopped>>20, swapped>>20)
+	r.Memory = ratio(stopped, awake)
+	r.Frozen = ratio(swapped, awake)
 	return nil
 }
 
