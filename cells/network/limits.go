@@ -89,7 +89,7 @@ func (n *Network) limitConnections(limit int) (reached []string, err error) {
 	if maps.Equal(before, full) {
 		return nil, nil
 	}
-	return reached, n.rewriteTable()
+	return reached, n.refillTable()
 }
 
 func conntrackValue(name string) (int, error) {

@@ -131,41 +131,78 @@ func (n *Network) changeElements(es elements, change func(*nftables.Set, []nftab
 	return nil
 }
 
-// rewriteTable replaces the whole table in one batch, based on the current
-// allocations. Existing connections are not affected.
+// rewriteTable replaces the whole table in one batch, based on the current allocations. Existing connections are not affected, but one
+// that begins at that very moment may be refused (findings/nftables-replaced-table.sh).
 func (n *Network) rewriteTable() error {
 	err := n.nftBatch(func(conn *nftables.Conn) error {
 		conn.AddTable(n.table) // so that deleting it can't fail
 		conn.DelTable(n.table)
 		conn.AddTable(n.table)
-
-		wanted := n.wantedElements()
-		for _, name := range n.setNames() {
-			if err := n.addSet(conn, name, len(wanted[name])); err != nil {
-				return err
-			}
-		}
-
-		if err := n.changeElements(wanted, conn.SetAddElements); err != nil {
-			return err
-		}
-
-		chains := n.chains()
-		for _, c := range chains { // first, because rules refer to them
-			conn.AddChain(c.chain)
-		}
-
-		for _, c := range chains {
-			for _, r := range c.rules {
-				conn.AddRule(&nftables.Rule{Table: n.table, Chain: c.chain, Exprs: r})
-			}
-		}
-		return conn.Flush()
+		return n.fillTable(conn, nil, nil)
 	})
 	if err != nil {
 		return fmt.Errorf("write nftables table %s (the kernel needs nf_tables with nat, masquerade and fib): %w", n.table.Name, err)
 	}
 	return nil
+}
+
+// refillTable is rewriteTable for a table that is intact. It keeps the table's chains and sets, so no connection is refused.
+func (n *Network) refillTable() error {
+	err := n.nftBatch(func(conn *nftables.Conn) error {
+		sets, setsErr := conn.GetSets(n.table)
+		chains, chainsErr := conn.ListChainsOfTableFamily(n.table.Family)
+		if err := errors.Join(setsErr, chainsErr); err != nil {
+			return err
+		}
+
+		conn.FlushTable(n.table)
+		return n.fillTable(conn, sets, slices.DeleteFunc(chains, func(c *nftables.Chain) bool { return c.Table.Name != n.table.Name }))
+	})
+	if err != nil { // a set may have become too small
+		n.log.Debug("replacing the nftables table", "reason", err)
+		return n.rewriteTable()
+	}
+	return nil
+}
+
+// fillTable completes and sends a batch for a table that has no rules, and only the given sets and chains.
+func (n *Network) fillTable(conn *nftables.Conn, oldSets []*nftables.Set, oldChains []*nftables.Chain) error {
+	wanted := n.wantedElements()
+	names := n.setNames()
+	for _, old := range oldSets {
+		if !old.Anonymous && !slices.Contains(names, old.Name) {
+			conn.DelSet(old)
+		}
+	}
+	for _, name := range names {
+		if slices.ContainsFunc(oldSets, func(old *nftables.Set) bool { return old.Name == name }) {
+			conn.FlushSet(n.set(name))
+		} else if err := n.addSet(conn, name, len(wanted[name])); err != nil {
+			return err
+		}
+	}
+	if err := n.changeElements(wanted, conn.SetAddElements); err != nil {
+		return err
+	}
+
+	chains := n.chains()
+	for _, old := range oldChains {
+		if !slices.ContainsFunc(chains, func(c ruleChain) bool { return c.chain.Name == old.Name }) {
+			conn.DelChain(n.regularChain(old.Name))
+		}
+	}
+	for _, c := range chains { // first, because rules refer to them
+		if !slices.ContainsFunc(oldChains, func(old *nftables.Chain) bool { return old.Name == c.chain.Name }) {
+			conn.AddChain(c.chain)
+		}
+	}
+
+	for _, c := range chains {
+		for _, r := range c.rules {
+			conn.AddRule(&nftables.Rule{Table: n.table, Chain: c.chain, Exprs: r})
+		}
+	}
+	return conn.Flush()
 }
 
 // addSet creates a set with room for twice the current number of elements, but at least for the usual number of ports.

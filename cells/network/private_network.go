@@ -205,9 +205,10 @@ func (n *Network) updateServices(p cells.PrivateNetwork, rewrite bool) (removed 
 	})
 	if err != nil {
 		n.log.Warn("nftables table was changed, rewriting it", "addr", n.table.Name, "reason", err)
+		return removed, n.rewriteTable()
 	}
-	if err != nil || rewrite {
-		err = n.rewriteTable()
+	if rewrite {
+		err = n.refillTable()
 	}
 	return removed, err
 }
