@@ -381,8 +381,6 @@ func (a *Agent) reconcile(ctx context.Context, w wire.CellDesiredState) {
 	}
 
 	a.cfg.PrivateNetwork.Join(ctx, w.Network)
-	assignments := slices.Concat(w.Assignments, w.Stopped, w.Tasks)
-
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
@@ -394,7 +392,7 @@ func (a *Agent) reconcile(ctx context.Context, w wire.CellDesiredState) {
 	a.setStandbyImages(w.StandbyImages)
 
 	wanted := make(map[string]bool, len(w.Assignments))
-	for _, as := range assignments {
+	for _, as := range slices.Concat(w.Assignments, w.Stopped, w.Tasks) {
 		wanted[as.ID] = true
 		if in, ok := a.instances[as.ID]; ok {
 			in.updateAssignment(w.StoreID, as)

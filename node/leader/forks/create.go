@@ -346,7 +346,7 @@ func (m *Manager) copyReleases(ctx context.Context, o order) error {
 	return m.install(ctx, o.project.Name, apps) // without the revisions that have the parent's values
 }
 
-// finish starts those of the apps that aren't stopped. A fork whose apps don't start stays, because they may only need a connection.
+// finish starts the apps that aren't stopped. A fork whose apps don't start stays, because they may only need a connection.
 func (m *Manager) finish(ctx context.Context, o order, apps []app.App) error {
 	name := o.project.Name
 	err := m.editRecord(name, func(rec *record) {

@@ -39,7 +39,7 @@ func CheckEntry(ctx context.Context, sched *scheduler.Scheduler, project string)
 	return fork.CheckEntry(app.PrincipalFromContext(ctx), p, sched.Project(p.Fork.Parent))
 }
 
-// start starts those of a fork's apps that aren't stopped in wanted, and waits until they work.
+// start starts the fork's apps that aren't stopped in wanted, and waits until they work.
 func (m *Manager) start(ctx context.Context, name string, wanted []app.App) error {
 	apps := slices.DeleteFunc(m.statusesIn(name), func(s app.Status) bool {
 		return !slices.ContainsFunc(wanted, func(a app.App) bool { return a.Name == s.App.Name && a.DesiredInstances() > 0 })
