@@ -97,6 +97,7 @@ export function AboutFork({ project, forks: { all, load } }) {
   const rows = [
     ['State', html`<${State} fork=${fork} />`],
     ['Waiting', fork.waiting],
+    ['Parent', html`<a href=${'/projects/' + fork.parent}>${fork.parent}</a>`],
     ['Branch', fork.branch],
     ['Login', fork.public ? 'none: the fork is public' : html`<${Login} name=${project} />`],
     ['Data', fork.data_at ? 'from ' + moment(fork.data_at) : 'none'],
@@ -106,7 +107,7 @@ export function AboutFork({ project, forks: { all, load } }) {
     ['Notes', fork.notes?.map((text) => html`<div>${text}</div>`)],
   ].filter(([, value]) => value);
   return html`<div class="section">
-      <h2>A ${fork.purpose} of <a href=${'/projects/' + fork.parent}>${fork.parent}</a></h2>
+      <h2>A ${fork.purpose} of ${fork.parent}</h2>
       ${
         mayChange() &&
         fork.state !== 'removing' &&
