@@ -321,10 +321,11 @@ func (s *Scheduler) completeCells(all []app.Cell) []app.Cell {
 
 	for i := range all {
 		c := &all[i]
-		c.DiskFault = s.reports[c.ID].DiskFault
+		report := s.reports[c.ID]
+		c.DiskFault = report.DiskFault
 		c.Draining = s.drains[c.ID].Draining
-		c.HostResources = s.reports[c.ID].HostResources
-		c.HostStatus = s.reports[c.ID].HostStatus
+		c.HostResources = report.HostResources
+		c.HostStatus = report.HostStatus
 	}
 	return all
 }

@@ -5,7 +5,6 @@ import (
 	"iter"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"lattice/app"
@@ -280,16 +279,22 @@ func taskEvent(kind string, t app.Task, message string) app.Event {
 // taskAssignments returns the attempts that a cell should run, ordered by task. The caller
 // holds s.mu.
 func (s *Scheduler) taskAssignments(cell string) []wire.Assignment {
-	var all []wire.Assignment
+	var names []string
 	for name := range s.tasks.active {
 		t := s.tasks.byName[name]
 		if cur := t.CurrentAttempt(); cur != nil && cur.Cell == cell {
-			all = append(all, wire.Assignment{ID: cur.ID, App: t.App, Volumes: s.volumes.Assigned(&t.App, 0),
-				Task: &app.TaskAssignment{TaskOptions: t.TaskOptions, AlreadyStarted: !cur.StartedAt.IsZero()}})
+			names = append(names, name)
 		}
 	}
+	slices.Sort(names) // assignments are so large that sorting them would grow the stack of every cell's stream
 
-	slices.SortFunc(all, func(a, b wire.Assignment) int { return strings.Compare(a.App.Name, b.App.Name) })
+	var all []wire.Assignment
+	for _, name := range names {
+		t := s.tasks.byName[name]
+		cur := t.CurrentAttempt()
+		all = append(all, wire.Assignment{ID: cur.ID, App: t.App, Volumes: s.volumes.Assigned(&t.App, 0),
+			Task: &app.TaskAssignment{TaskOptions: t.TaskOptions, AlreadyStarted: !cur.StartedAt.IsZero()}})
+	}
 	return all
 }
 

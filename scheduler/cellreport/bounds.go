@@ -73,7 +73,8 @@ func fieldsOf(t reflect.Type) []field {
 	for i := range t.NumField() {
 		f := t.Field(i)
 		name := t.Name() + "." + f.Name
-		if f.IsExported() && f.Tag.Get("json") != "-" && !limits[name].exempt {
+		isSent := f.IsExported() && f.Tag.Get("json") != "-"
+		if isSent && !limits[name].exempt && !isUnbounded(f.Type.Kind()) {
 			all = append(all, field{limits[name], i, name})
 		}
 	}
@@ -81,14 +82,22 @@ func fieldsOf(t reflect.Type) []field {
 	return all
 }
 
-// bounded returns a report in which impossible numbers, times and addresses are zero, and texts and lists are cut to their limits.
-// Cutting is no objection, because an app can make an honest cell report a long error.
-func bounded[T any](report T, o *Objections) T {
-	v := reflect.ValueOf(&report).Elem()
-	if (walker{}).exceeds(v, field{}) {
-		walker{repair: true, objections: o}.exceeds(v, field{})
+// isUnbounded reports whether all values of a kind are safe. Unsigned numbers are versions, and counters that may wrap.
+func isUnbounded(kind reflect.Kind) bool {
+	switch kind {
+	case reflect.Bool, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
+		return true
 	}
-	return report
+	return false
+}
+
+// applyBounds sets a report's impossible numbers, times and addresses to zero, and cuts texts and lists to their limits.
+// Cutting is no objection, because an app can make an honest cell report a long error.
+func applyBounds[T any](report *T, o *Objections) {
+	v := reflect.ValueOf(report).Elem()
+	if (walker{}).exceeds(v, &field{}) {
+		walker{repair: true, objections: o}.exceeds(v, &field{})
+	}
 }
 
 // A walker visits all values of a report. To repair values, a walker copies whatever pointers, slices and maps refer
@@ -99,10 +108,8 @@ type walker struct {
 }
 
 // exceeds reports whether anything in v, which must be addressable, is out of bounds.
-func (w walker) exceeds(v reflect.Value, f field) bool {
+func (w walker) exceeds(v reflect.Value, f *field) bool {
 	switch v.Kind() {
-	case reflect.Bool, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64: // versions, and counters that may wrap
-		return false
 	case reflect.Int, reflect.Int32:
 		return w.zeroUnless(v.Int() >= 0 && v.Int() <= maxInt, v, f)
 	case reflect.Int64:
@@ -125,10 +132,10 @@ func (w walker) exceeds(v reflect.Value, f field) bool {
 		return w.structExceeds(v, f)
 	}
 
-	return w.zeroUnless(v.IsZero(), v, f) // a kind without a rule doesn't get through
+	return w.zeroUnless(isUnbounded(v.Kind()) || v.IsZero(), v, f) // a kind without a rule doesn't get through
 }
 
-func (w walker) zeroUnless(valid bool, v reflect.Value, f field) (exceeds bool) {
+func (w walker) zeroUnless(valid bool, v reflect.Value, f *field) (exceeds bool) {
 	if !valid && w.repair {
 		v.SetZero()
 		w.objections.add("%s has an impossible value", f.name)
@@ -136,7 +143,7 @@ func (w walker) zeroUnless(valid bool, v reflect.Value, f field) (exceeds bool) 
 	return !valid
 }
 
-func (w walker) textExceeds(v reflect.Value, f field) bool {
+func (w walker) textExceeds(v reflect.Value, f *field) bool {
 	const ellipsis = "…"
 	most := cmp.Or(f.length, maxTextBytes)
 	exceeds := v.Len() > most
@@ -146,20 +153,21 @@ func (w walker) textExceeds(v reflect.Value, f field) bool {
 	return exceeds
 }
 
-func (w walker) listExceeds(v reflect.Value, f field) bool {
+func (w walker) listExceeds(v reflect.Value, f *field) bool {
 	n := min(v.Len(), cmp.Or(f.length, maxElements))
 	exceeds := n < v.Len()
 	if w.repair && v.Kind() == reflect.Slice && n > 0 {
 		v.Set(reflect.AppendSlice(reflect.Zero(v.Type()), v.Slice(0, n)))
 	}
 
+	element := &field{name: f.name}
 	for i := range n {
-		exceeds = w.exceeds(v.Index(i), field{name: f.name}) || exceeds
+		exceeds = w.exceeds(v.Index(i), element) || exceeds
 	}
 	return exceeds
 }
 
-func (w walker) mapExceeds(v reflect.Value, f field) (exceeds bool) {
+func (w walker) mapExceeds(v reflect.Value, f *field) (exceeds bool) {
 	if v.Len() == 0 || v.Len() > maxElements {
 		return w.zeroUnless(v.Len() == 0, v, f)
 	}
@@ -179,21 +187,29 @@ func (w walker) mapExceeds(v reflect.Value, f field) (exceeds bool) {
 	return exceeds
 }
 
-func (w walker) structExceeds(v reflect.Value, f field) (exceeds bool) {
-	switch value := v.Addr().Interface().(type) {
-	case *time.Time: // JSON can be decoded to times that can't be encoded again
-		_, seconds := value.Zone()
-		offset := time.Duration(seconds) * time.Second
-		year := value.UTC().Year()
-		return w.zeroUnless(year >= 1 && year <= maxYear && offset.Abs() < 24*time.Hour, v, f)
-	case *netip.Addr:
-		return w.zeroUnless(len(value.Zone()) <= maxNameBytes, v, f)
-	case *netip.AddrPort:
-		return w.zeroUnless(len(value.Addr().Zone()) <= maxNameBytes, v, f)
+func (w walker) structExceeds(v reflect.Value, f *field) (exceeds bool) {
+	if v.IsZero() { // most are, and checking their fields is much slower
+		return false
 	}
 
-	for _, inner := range fieldsOf(v.Type()) {
-		exceeds = w.exceeds(v.Field(inner.index), inner) || exceeds
+	switch v.Type() {
+	case reflect.TypeFor[time.Time](): // JSON can be decoded to times that can't be encoded again
+		at, _ := reflect.TypeAssert[time.Time](v)
+		_, seconds := at.Zone()
+		offset := time.Duration(seconds) * time.Second
+		year := at.UTC().Year()
+		return w.zeroUnless(year >= 1 && year <= maxYear && offset.Abs() < 24*time.Hour, v, f)
+	case reflect.TypeFor[netip.Addr]():
+		address, _ := reflect.TypeAssert[netip.Addr](v)
+		return w.zeroUnless(len(address.Zone()) <= maxNameBytes, v, f)
+	case reflect.TypeFor[netip.AddrPort]():
+		address, _ := reflect.TypeAssert[netip.AddrPort](v)
+		return w.zeroUnless(len(address.Addr().Zone()) <= maxNameBytes, v, f)
+	}
+
+	fields := fieldsOf(v.Type())
+	for i := range fields {
+		exceeds = w.exceeds(v.Field(fields[i].index), &fields[i]) || exceeds
 	}
 	return exceeds
 }

@@ -47,11 +47,11 @@ func (o *Objections) add(format string, args ...any) {
 // sender. Check modifies nothing that r refers to, and the result has a new slice of instances.
 func Check(r wire.CellReport, given Given) (wire.CellReport, Objections) {
 	var o Objections
-	r = bounded(r, &o)
+	applyBounds(&r, &o)
 
-	r.Instances = o.checkInstances(r, given)
-	r.Strays = o.checkStrays(r)
-	r.Volumes = o.checkVolumes(r, given)
+	r.Instances = o.checkInstances(&r, given)
+	r.Strays = o.checkStrays(&r)
+	r.Volumes = o.checkVolumes(&r, given)
 	r.Problems = o.checkProblems(r.Problems)
 	r.Tunnel = o.checkTunnel(r.Tunnel)
 	return r, o
@@ -61,7 +61,7 @@ func Check(r wire.CellReport, given Given) (wire.CellReport, Objections) {
 // any app.
 func CheckRouter(r wire.RouterReport) (wire.RouterReport, Objections) {
 	var o Objections
-	r = bounded(r, &o)
+	applyBounds(&r, &o)
 	return r, o
 }
 

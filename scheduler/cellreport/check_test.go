@@ -170,6 +170,6 @@ func TestEveryReportedFieldIsDecided(t *testing.T) {
 func BenchmarkBounds(b *testing.B) {
 	r := wire.CellReport{Instances: slices.Repeat([]app.Instance{{Since: time.Now(), Ports: []app.PortMapping{{Container: 80}}}}, 100)}
 	for b.Loop() {
-		bounded(r, nil)
+		applyBounds(&r, nil)
 	}
 }

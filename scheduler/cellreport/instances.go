@@ -25,10 +25,11 @@ var cellStates = []app.State{app.Claimed, app.Running, app.Crashed, app.Complete
 
 // checkInstances leaves out instances that contradict their placements. Instances that the cell was never given become
 // strays, which still keep their volumes busy, but have no part in any app's routes, network, events or quota.
-func (o *Objections) checkInstances(r wire.CellReport, given Given) []app.Instance {
+func (o *Objections) checkInstances(r *wire.CellReport, given Given) []app.Instance {
 	kept := make([]app.Instance, 0, len(r.Instances))
 	seen := make(map[string]bool, len(r.Instances))
-	for _, in := range r.Instances {
+	for i := range r.Instances {
+		in := &r.Instances[i]
 		placed, known := given.Instance(in.ID, in.App)
 		isTask := in.Task != nil
 		hasValidName := in.ID != "" && len(in.ID) <= maxNameBytes && app.IsAppName(in.App) && in.Index >= 0 && in.Index < app.MaxInstances
@@ -52,16 +53,18 @@ func (o *Objections) checkInstances(r wire.CellReport, given Given) []app.Instan
 			o.add("instance %.80q %s", in.Name(), fault)
 			continue
 		}
+
 		seen[in.ID] = true
+		kept = append(kept, *in)
+		in = &kept[len(kept)-1] // only the copy is corrected
 
 		if !known && !in.Stray && !given.FirstReport {
 			o.add("instance %.80q was never placed on the cell, so it counts as a stray", in.Name())
 			in.Stray = true
 		}
 		if !in.Stray {
-			o.checkAddresses(&in, placed, given)
+			o.checkAddresses(in, placed, given)
 		}
-		kept = append(kept, in)
 	}
 
 	return kept
@@ -100,7 +103,7 @@ func isInvalidPort(p app.PortMapping) bool {
 }
 
 // checkStrays keeps the assignments that could be stored if an admin adopts them.
-func (o *Objections) checkStrays(r wire.CellReport) []wire.Assignment {
+func (o *Objections) checkStrays(r *wire.CellReport) []wire.Assignment {
 	return slices.DeleteFunc(slices.Clone(r.Strays), func(as wire.Assignment) bool {
 		_, err := json.Marshal(as)
 		if err == nil && as.Task == nil {

@@ -22,7 +22,7 @@ const maxEpochLead = 1 << 20
 
 // checkVolumes marks claims to the current data of another cell's volume as disputed. They aren't left out, so that the brain
 // gives the cell no orders about that data, which may be real.
-func (o *Objections) checkVolumes(r wire.CellReport, given Given) []app.ReportedVolume {
+func (o *Objections) checkVolumes(r *wire.CellReport, given Given) []app.ReportedVolume {
 	if r.Volumes == nil { // unknown, as opposed to none
 		return nil
 	}

@@ -2,6 +2,7 @@ package placement
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"lattice/app"
@@ -10,25 +11,38 @@ import (
 // An Explainer says why each instance was placed on its cell. Only the numbers of instances are considered, so that the
 // explanation is true whatever rules Plan applied.
 type Explainer struct {
-	candidates []app.Cell
-	zones      map[string]string // by cell
-	counts     map[[2]string]int // instances by app and cell
+	candidates map[string]bool           // the cells that accept new instances
+	zones      map[string]string         // by cell
+	emptyZones map[string]int            // 0 for each zone that has a candidate
+	counts     map[string]map[string]int // instances by app and cell
 }
 
 // NewExplainer returns an Explainer for a plan with these cells.
 func NewExplainer(cells []app.Cell) *Explainer {
-	e := &Explainer{zones: map[string]string{}, counts: map[[2]string]int{}}
-	for _, c := range cells {
+	e := &Explainer{
+		candidates: make(map[string]bool, len(cells)),
+		zones:      make(map[string]string, len(cells)),
+		emptyZones: map[string]int{},
+		counts:     map[string]map[string]int{},
+	}
+	for i := range cells {
+		c := &cells[i]
 		e.zones[c.ID] = c.Zone
 		if c.State == app.CellAlive && !c.Draining && c.Protocol.IsSupported() && !c.DiskFault.IsBroken() {
-			e.candidates = append(e.candidates, c)
+			e.candidates[c.ID] = true
+			e.emptyZones[c.Zone] = 0
 		}
 	}
 	return e
 }
 
 // CountInstance adds an instance that was placed before the next instance to be explained.
-func (e *Explainer) CountInstance(name, cell string) { e.counts[[2]string{name, cell}]++ }
+func (e *Explainer) CountInstance(name, cell string) {
+	if e.counts[name] == nil {
+		e.counts[name] = map[string]int{}
+	}
+	e.counts[name][cell]++
+}
 
 // ExplainBriefly returns a reason that is true for any placement of the plan.
 func (e *Explainer) ExplainBriefly() string {
@@ -41,22 +55,10 @@ func (e *Explainer) Explain(p app.Placement) string {
 		return "the only cell that accepts new instances"
 	}
 
-	here := e.counts[[2]string{p.App, p.Cell}]
+	here := e.counts[p.App][p.Cell]
 	zone := e.zones[p.Cell]
-	byZone := map[string]int{}
-	fewer, asFew := 0, 0
-
-	for _, c := range e.candidates {
-		n := e.counts[[2]string{p.App, c.ID}]
-		byZone[c.Zone] += n
-		switch {
-		case c.ID == p.Cell:
-		case n < here:
-			fewer++
-		case n == here:
-			asFew++
-		}
-	}
+	byZone := e.countByZone(p.App)
+	fewer, asFew := e.compareWithOthers(p)
 
 	switch {
 	case hasFewest(byZone, zone):
@@ -67,6 +69,46 @@ func (e *Explainer) Explain(p app.Placement) string {
 		return fmt.Sprintf("no cell had fewer instances of %s; of the %d that had %d it was the best by load and rules", p.App, asFew+1, here)
 	}
 	return fmt.Sprintf("the best of %d cells for what the app needs", len(e.candidates))
+}
+
+// countByZone returns how many instances of an app the candidates in each zone have.
+func (e *Explainer) countByZone(name string) map[string]int {
+	byZone := maps.Clone(e.emptyZones)
+	for cell, n := range e.counts[name] {
+		if e.candidates[cell] {
+			byZone[e.zones[cell]] += n
+		}
+	}
+	return byZone
+}
+
+// compareWithOthers returns how many other candidates have fewer instances of the app than the cell of p, and how many have the
+// same number. It only visits the cells that have the app, which are few in a large cluster.
+func (e *Explainer) compareWithOthers(p app.Placement) (fewer, asFew int) {
+	here := e.counts[p.App][p.Cell]
+	empty := len(e.candidates)
+	if e.candidates[p.Cell] {
+		empty--
+	}
+
+	for cell, n := range e.counts[p.App] {
+		if cell == p.Cell || !e.candidates[cell] {
+			continue
+		}
+
+		empty--
+		switch {
+		case n < here:
+			fewer++
+		case n == here:
+			asFew++
+		}
+	}
+
+	if here == 0 {
+		return 0, empty
+	}
+	return fewer + empty, asFew
 }
 
 // hasFewest reports whether zone has fewer instances than each other zone.

@@ -183,9 +183,11 @@ func (s *State) volumeDrains() (all []Drain) {
 
 // hasUnwritable reports whether any cell can't write a volume.
 func (s *State) hasUnwritable() bool {
-	for _, r := range s.view().Reports {
-		if slices.ContainsFunc(r.Volumes, func(v app.ReportedVolume) bool { return v.Unwritable }) {
-			return true
+	for _, byCell := range s.reported {
+		for _, v := range byCell {
+			if v.Unwritable {
+				return true
+			}
 		}
 	}
 	return false
