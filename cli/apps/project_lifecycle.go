@@ -97,7 +97,8 @@ func newProjectRemove(st *cmdutil.Streams) *cobra.Command {
 		Use:   "remove PROJECT",
 		Short: "Remove a project's apps, tasks and schedules",
 		Long: `Remove a project's apps, tasks and schedules, and stop following its repository. Its volumes are kept
-unless you pass --volumes.
+unless you pass --volumes. As after 'compose down', a new deploy gets its named volumes back, but not its
+anonymous ones.
 
 Variables, secrets, backups and users' rights always stay, so that the project can come back with its data.
 'env purge' and 'secret remove' delete the first two.`,

@@ -143,6 +143,8 @@ func (r *Runner) goLive(l *live, prepare func(*live) error, run func(context.Con
 		err = errStopping
 	case r.running[id] != nil:
 		err = errBusy(l.rec.Project)
+	case r.takedowns[l.project] && l.rec.Trigger.IsLocal() && !l.rec.Unattended: // all others take the project's turn
+		err = errTakedown(l.project)
 	default:
 		r.running[id] = l
 		r.wg.Add(1)

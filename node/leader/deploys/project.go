@@ -13,17 +13,17 @@ import (
 
 // ProjectContents implements server.ProjectLifecycle.
 func (r *Runner) ProjectContents(ctx context.Context, project string) (api.ProjectContents, error) {
-	return r.onProject(ctx, project, func(*apply.Engine, apply.ProjectContents) error { return nil })
+	return r.onProject(ctx, project, func(context.Context, *apply.Engine, apply.ProjectContents) error { return nil })
 }
 
 // StopProject implements server.ProjectLifecycle.
 func (r *Runner) StopProject(ctx context.Context, project string) (api.ProjectContents, error) {
-	return r.onProject(ctx, project, func(e *apply.Engine, p apply.ProjectContents) error { return e.StopAll(ctx, p) })
+	return r.takeDown(ctx, project, func(ctx context.Context, e *apply.Engine, p apply.ProjectContents) error { return e.StopAll(ctx, p) })
 }
 
 // StartProject implements server.ProjectLifecycle.
 func (r *Runner) StartProject(ctx context.Context, project string) (api.ProjectContents, error) {
-	return r.onProject(ctx, project, func(e *apply.Engine, p apply.ProjectContents) error { return e.StartAll(ctx, p) })
+	return r.onProject(ctx, project, func(ctx context.Context, e *apply.Engine, p apply.ProjectContents) error { return e.StartAll(ctx, p) })
 }
 
 // RemoveProject implements server.ProjectLifecycle.
@@ -31,29 +31,66 @@ func (r *Runner) RemoveProject(ctx context.Context, project string, volumes []st
 	if r.project(project).Fork != nil {
 		return api.ProjectContents{}, app.Invalid("%s is a fork: 'ltc fork remove %[1]s' removes it with its data", project)
 	}
-	if slices.ContainsFunc(r.recordsOf(project), func(rec record) bool { return !rec.Ended() }) { // it would bring apps back
-		return api.ProjectContents{}, errBusy(project)
-	}
 
-	ctx, cancel := context.WithTimeout(ctx, deployTimeout)
-	defer cancel()
-
-	release, err := r.projects.Acquire(ctx, project) // a new deploy would start the apps while this waits for them to stop
-	if err != nil {
-		return api.ProjectContents{}, err
-	}
-	defer release()
-
-	return r.onProject(ctx, project, func(e *apply.Engine, p apply.ProjectContents) error {
+	return r.takeDown(ctx, project, func(ctx context.Context, e *apply.Engine, p apply.ProjectContents) error {
 		p.Volumes = slices.DeleteFunc(p.Volumes, func(v app.VolumeStatus) bool { return !slices.Contains(volumes, v.ID) })
 		return e.RemoveAll(ctx, p, len(p.Volumes) > 0)
 	})
 }
 
+// A projectAction changes a project, which has the contents p.
+type projectAction func(ctx context.Context, e *apply.Engine, p apply.ProjectContents) error
+
+// takeDown is onProject for actions that stop apps, which a release would bring back. The error is an ErrConflict if a release is
+// running. Meanwhile, deploys on the brain wait, and local ones are refused. Once do has begun, it continues if the client leaves.
+func (r *Runner) takeDown(ctx context.Context, project string, do projectAction) (api.ProjectContents, error) {
+	if err := r.beginTakedown(project); err != nil {
+		return api.ProjectContents{}, err
+	}
+	defer r.endTakedown(project)
+
+	release, err := r.projects.Acquire(ctx, project)
+	if err != nil {
+		return api.ProjectContents{}, err
+	}
+	defer release()
+
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deployTimeout)
+	defer cancel()
+	defer context.AfterFunc(r.term, cancel)()
+	return r.onProject(ctx, project, do)
+}
+
+func (r *Runner) beginTakedown(project string) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	if r.takedowns[project] {
+		return errTakedown(project)
+	}
+	for id, l := range r.running {
+		rec, isStored := r.records.Get(id)
+		if l.project == project && (!isStored || !rec.Ended()) {
+			return errBusy(project)
+		}
+	}
+
+	r.takedowns[project] = true
+	return nil
+}
+
+func (r *Runner) endTakedown(project string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.takedowns, project)
+}
+
+func errTakedown(project string) error {
+	return app.Conflict("the project %s is being stopped or removed: try again when its apps have stopped", project)
+}
+
 // onProject calls do with the rights of the principal of ctx, and returns what the project has afterwards.
-func (r *Runner) onProject(
-	ctx context.Context, project string, do func(*apply.Engine, apply.ProjectContents) error,
-) (api.ProjectContents, error) {
+func (r *Runner) onProject(ctx context.Context, project string, do projectAction) (api.ProjectContents, error) {
 	if err := (app.Project{Name: project}).Validate(); err != nil {
 		return api.ProjectContents{}, err
 	}
@@ -63,7 +100,7 @@ func (r *Runner) onProject(
 		if p, err = e.ReadProject(ctx, project); err != nil {
 			return err
 		}
-		if err := do(e, p); err != nil {
+		if err := do(ctx, e, p); err != nil {
 			return &api.Error{Message: apply.FailureText(err), Kinds: []error{err, app.ErrConflict}}
 		}
 		p, err = e.ReadProject(ctx, project)

@@ -130,8 +130,9 @@ type Runner struct {
 	plans, previewTurns      ratelimit.Slots[struct{}]
 	turns, rehearsalTurns    turns
 
-	mu        sync.Mutex       // guards running, movedTags, builds, and additions to wg
+	mu        sync.Mutex       // guards running, takedowns, movedTags, builds, and additions to wg
 	running   map[string]*live // by ID, including queued deploys
+	takedowns map[string]bool  // the projects that are being stopped or removed
 	movedTags map[api.TagName]movedTag
 	builds    map[string]tagsBeforeBuild // by repository
 	wg        sync.WaitGroup
@@ -152,7 +153,7 @@ func Open(cfg Config) (*Runner, error) {
 		return nil, err
 	}
 
-	r := &Runner{cfg: cfg, records: records, serving: make(chan struct{}), running: map[string]*live{}}
+	r := &Runner{cfg: cfg, records: records, serving: make(chan struct{}), running: map[string]*live{}, takedowns: map[string]bool{}}
 	if r.variables, err = table.Open[variablesRow](cfg.Store, variablesKind); err != nil {
 		return nil, err
 	}

@@ -91,8 +91,7 @@ function remove(project, { apps, tasks, schedules, repository, volumes = {} }) {
       html`<span class="wrap">
           ${parts.length ? `This removes ${new Intl.ListFormat('en-GB').format(parts)}.` : 'Only volumes are left.'}
           Variables, secrets, backups and forks stay.
-          ${repository && 'Previews of the repository expire, and their data is deleted then.'} Keep this page open
-          until it's done.
+          ${repository && 'Previews of the repository expire, and their data is deleted then.'}
         </span>
         <${Field} f=${form} s=${set} name="name" label=${`Type ${project} to confirm`} required />
         ${
@@ -104,6 +103,11 @@ function remove(project, { apps, tasks, schedules, repository, volumes = {} }) {
             required=${!parts.length}
             label=${'Also delete all data in ' + volumeNames.join(', ')}
           />`
+        }
+        ${
+          volumeNames.length > 0 &&
+          !form.deleteData &&
+          html`<span class="hint">A new deploy gets its named volumes back, but not its anonymous ones.</span>`
         }
         ${form.deleteData && html`<div class="note bad">Only a backup can bring this data back.</div>`}`,
     run: async (form) => {
