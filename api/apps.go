@@ -25,6 +25,10 @@ type RollbackRequest struct {
 	Revision uint64 `json:"revision"` // 0: the previous revision
 
 	Data app.DataChoice `json:"data,omitempty"` // requires Revision 0; if empty, the volumes are unchanged
+
+	// IfWaiting refuses to restore the data unless an instance still waits for that choice after a failed update. It keeps
+	// outdated advice from undoing a later update.
+	IfWaiting bool `json:"if_waiting,omitempty"`
 }
 
 // A RestartRequest replaces containers.

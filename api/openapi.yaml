@@ -13286,6 +13286,9 @@ components:
         data:
           description: requires `revision` 0; if empty, the volumes are unchanged.
           $ref: '#/components/schemas/DataChoice'
+        if_waiting:
+          description: '`if_waiting` refuses to restore the data unless an instance still waits for that choice after a failed update. It keeps outdated advice from undoing a later update.'
+          type: boolean
     Rollout:
       description: A Rollout is the latest replacement of an app's instances by another revision.
       type: object

@@ -69,11 +69,17 @@ func (s *server) rollBackData(c *gin.Context, r api.RollbackRequest) (app.App, e
 	}
 
 	now, err := s.cfg.Apps.Status(name)
-	if to := now.App.DataRevision(); err == nil && to != now.App.Revision {
-		err = s.checkRollback(c, name, to)
-	}
 	if err != nil {
 		return app.App{}, err
+	}
+	if _, waits := now.WaitsForData(); r.IfWaiting && !waits {
+		return app.App{}, app.Conflict("nothing was rolled back, because %s no longer waits for a choice about its data: check its status", name)
+	}
+
+	if to := now.App.DataRevision(); to != now.App.Revision {
+		if err := s.checkRollback(c, name, to); err != nil {
+			return app.App{}, err
+		}
 	}
 	return s.cfg.Snapshots.RestoreData(ctx, name, callerOf(c).Sees)
 }

@@ -2,12 +2,14 @@ package e2e
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"lattice/app"
+	"lattice/test/s3test"
 )
 
 const notesFile = `services:
@@ -54,6 +56,7 @@ func TestDashboardData(t *testing.T) {
 	brain.ltc("repository", "sync", "shop")
 	d.logIn(brain.token())
 	d.setUpBackups(location)
+	d.moveBackupsToS3(l.host("other"))
 
 	d.logIn(editor)
 	d.open("/projects/shop/data")
@@ -167,6 +170,25 @@ func (d dataTour) setUpBackups(location string) {
 	d.review("backups")
 	if plans := d.backupStatus().Plans; len(plans) != 1 || !plans[0].Cluster {
 		d.t.Errorf("got the plans %+v, want only the cluster's", plans)
+	}
+}
+
+func (d dataTour) moveBackupsToS3(server *host) {
+	address := server.serveS3()
+	credentials := filepath.Join(d.t.TempDir(), "s3-key")
+	text := fmt.Sprintf("[default]\naws_access_key_id=%s\naws_secret_access_key=%s\n", s3test.User, s3test.Secret)
+	if err := os.WriteFile(credentials, []byte(text), 0o600); err != nil {
+		d.t.Fatal(err)
+	}
+
+	d.click("Change location")
+	d.pick("kind", "s3")
+	d.enter("location", "s3://lab/backups")
+	d.enter("s3_endpoint", "http://"+server.addr+":9000")
+	d.enter("s3_credentials", credentials)
+	d.confirm()
+	if !strings.Contains(s3test.Content(d.t, address), "backups/projects/shop/snapshots/") {
+		d.t.Error("the project's backups weren't copied to the bucket")
 	}
 }
 

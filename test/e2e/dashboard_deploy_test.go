@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -33,6 +34,8 @@ func TestDashboardDeploys(t *testing.T) {
 	b.editWikiDuringRollback(brain)
 	b.stopAndRemoveWiki(brain)
 	b.deployExampleFile(brain)
+	b.rollWikiDataBack(brain)
+	b.leaveDuringRemoval(brain)
 
 	b.logIn(admin)
 	b.open("/projects/wiki/settings")
@@ -294,4 +297,68 @@ func (b *browser) deployExampleFile(brain *host) {
 		return picker.dispatchEvent(new Event('change'));
 	})()`)
 	b.seeInEditor("# from the disk")
+}
+
+// wikiWithSnapshots has a service that takes its whole grace period to stop.
+const wikiWithSnapshots = `services:
+  db:
+    image: cluster/wiki/box:v1
+    user: root
+    command: [sleep, "9999"]
+    stop_grace_period: 2s
+    volumes: [data:/data]
+volumes: {data: {x-lattice: {snapshots: true}}}
+`
+
+// rollWikiDataBack restores the data from before a release, and then from before a failed update.
+func (b *browser) rollWikiDataBack(brain *host) {
+	deployAndWrite := func(number int, file, note string) {
+		b.open("/projects/wiki/deploys")
+		b.click("Edit the file")
+		b.replaceInEditor(file)
+		b.click("Show the plan")
+		b.click("Apply")
+		b.awaitRelease(number)
+		brain.ltc("exec", "db.wiki", "--", "sh", "-c", "printf "+note+" >/data/note")
+	}
+	deployAndWrite(6, wikiWithSnapshots, "old")
+	deployAndWrite(7, strings.Replace(wikiWithSnapshots, "9999", "8888", 1), "new")
+
+	// A dialog that was left open since an earlier failure must not undo this release.
+	eval[bool](b, `import('/assets/remedies.js').then((m) => !m.remedyFor('ltc rollback db.wiki --restore-data').open())`)
+	dataTour{b, brain}.mustBeRefused("no longer waits")
+	b.click("Cancel")
+	brain.awaitWikiFile("/data/note", "new")
+
+	b.click("Releases")
+	b.click("Roll back to release 6")
+	dataTour{b, brain}.toggle("restoreData")
+	b.see("the snapshot from before release 7")
+	b.review("rollback-with-data")
+	b.confirm()
+	b.awaitRelease(8)
+	brain.awaitWikiFile("/data/note", "old")
+
+	brain.ltc("update", "db.wiki", "--no-wait", "--", "sh", "-c", "printf half >/data/note; exit 1")
+	b.open("/apps/db.wiki")
+	b.click("Roll back with the data")
+	b.confirm()
+	brain.awaitWikiFile("/data/note", "old")
+}
+
+func (b *browser) leaveDuringRemoval(brain *host) {
+	b.open("/projects/wiki/settings")
+	b.click("Remove project")
+	b.paste("dialog input", "wiki")
+	b.clickOn("Remove", dialogButton)
+	eventually(b.t, time.Minute, "the removal has begun", func() string {
+		isWanted := func(s app.Status) bool { return s.App.Image != "" && !s.App.Stopped }
+		return either(!slices.ContainsFunc(query[[]app.Status](brain, "/apps"), isWanted), "the service hasn't been stopped")
+	})
+
+	b.open("/")
+	eventually(b.t, time.Minute, "only the volume is left", func() string {
+		left := query[api.ProjectContents](brain, "/projects/wiki/contents")
+		return either(len(left.Apps) == 0 && len(left.Volumes) == 1, fmt.Sprint(left))
+	})
 }

@@ -2,10 +2,13 @@ package deploys
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"time"
 
 	"lattice/app"
 	"lattice/app/appdiff"
+	"lattice/app/human"
 	"lattice/apply"
 )
 
@@ -84,6 +87,11 @@ func (r *Runner) PlanRollBack(
 	}
 	for _, e := range p.others {
 		plan.Warnings = append(plan.Warnings, "This also rolls back "+e.subject.String()+".")
+	}
+	if req.RestoreData {
+		first := p.snapshots[0]
+		plan.Warnings = append(plan.Warnings, fmt.Sprintf("The volumes go back to the snapshot from before release %d, which began %s ago. "+
+			"That undoes all later writes. The replaced data is kept as another snapshot.", first.Number, human.Age(time.Since(first.CreatedAt))))
 	}
 	return plan, nil
 }

@@ -45,7 +45,7 @@ const restoreData = (name) =>
   action(
     'Roll back with the data',
     `The volumes of ${name} go back to the snapshot from before the update, without what was written since.`,
-    post(app(name) + '/rollback', { data: 'restore' }),
+    post(app(name) + '/rollback', { data: 'restore', if_waiting: true }),
     { danger: true },
   );
 

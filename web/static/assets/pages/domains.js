@@ -70,7 +70,7 @@ function dnsState({ state, resolves_to }) {
   const addresses = 'Resolves to ' + resolves_to.join(', ');
   return {
     correct: ['ok', 'points here', addresses],
-    elsewhere: ['warn', 'points elsewhere', addresses],
+    elsewhere: ['warn', 'points elsewhere', `${addresses}. That's fine if it's your NAT gateway or proxy.`],
     missing: ['warn', 'no record', 'Create the record below'],
     local: ['', 'local only', "Works on the router's machine"],
     unknown: ['', 'unknown', "The brain couldn't look it up"],

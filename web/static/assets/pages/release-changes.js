@@ -62,10 +62,7 @@ export const hasLaterSnapshot = (release, list) =>
 export function RollBack({ release, list, started, quiet }) {
   const [busy, setBusy] = useState(false);
   const request = { project: release.project, release: release.number };
-  const dataWarning =
-    `The volumes go back to the first snapshot that a deploy took after release ${release.number}, undoing all later writes. ` +
-    'The replaced data is kept as another snapshot.';
-  const confirm = (plan) =>
+  const confirm = ([plan, withData]) =>
     ask({
       title: `Roll ${release.project} back to release ${release.number}`,
       action: 'Roll back',
@@ -75,21 +72,17 @@ export function RollBack({ release, list, started, quiet }) {
       danger: true,
       body: (f, set) =>
         html`${!plan.steps && html`<span class="muted">No service changes.</span>`}
-          <${Plan} plan=${plan} />
-          ${
-            hasLaterSnapshot(release, list) &&
-            html`<${Checkbox} f=${f} s=${set} name="restoreData" label="Also roll the data back" />`
-          }
-          ${
-            f.restoreData
-              ? html`<div class="note" role="status">${dataWarning}</div>`
-              : html`<span>Data and settings made by hand stay as they are.</span>`
-          }`,
+          <div class="stack" aria-live="polite"><${Plan} plan=${f.restoreData ? withData : plan} /></div>
+          ${withData && html`<${Checkbox} f=${f} s=${set} name="restoreData" label="Also roll the data back" />`}
+          <${Failure} error=${f.restoreData && withData.error} />
+          ${!f.restoreData && html`<span>Data and settings made by hand stay as they are.</span>`}`,
       run: async (f) => started(await call('POST', '/deploys/rollback', { ...request, restore_data: f.restoreData })),
     });
   const showPlan = async () => {
     setBusy(true);
-    await call('POST', '/deploys/rollback?dry_run=true', request).then(confirm, (err) => toast(err.message));
+    const plan = (restore_data) => call('POST', '/deploys/rollback?dry_run=true', { ...request, restore_data });
+    const withData = hasLaterSnapshot(release, list) && plan(true).catch((err) => ({ error: err.message }));
+    await Promise.all([plan(false), withData]).then(confirm, (err) => toast(err.message));
     setBusy(false);
   };
 
