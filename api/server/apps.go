@@ -258,7 +258,7 @@ func (s *server) showSettings(c *gin.Context) ([]appdiff.Setting, error) {
 }
 
 func (s *server) rollbackApp(c *gin.Context, r api.RollbackRequest) (app.App, error) {
-	if r.Data != "" {
+	if r.Data != "" || r.IfWaiting {
 		return s.rollBackData(c, r)
 	}
 	if err := s.checkRollback(c, c.Param("name"), r.Revision); err != nil {

@@ -136,6 +136,7 @@ func (r *Runner) goLive(l *live, prepare func(*live) error, run func(context.Con
 	l.cancel = cancel
 	l.reports = make(chan app.ReleaseReport)
 	l.done = make(chan struct{})
+	takesNoTurn := (l.rec.Trigger.IsLocal() || l.rec.Trigger == app.TriggerUpdate) && !l.rec.Unattended
 
 	r.mu.Lock()
 	switch {
@@ -143,7 +144,7 @@ func (r *Runner) goLive(l *live, prepare func(*live) error, run func(context.Con
 		err = errStopping
 	case r.running[id] != nil:
 		err = errBusy(l.rec.Project)
-	case r.takedowns[l.project] && l.rec.Trigger.IsLocal() && !l.rec.Unattended: // all others take the project's turn
+	case r.takedowns[l.project] && takesNoTurn:
 		err = errTakedown(l.project)
 	default:
 		r.running[id] = l

@@ -1,9 +1,12 @@
 package deploys
 
 import (
+	"time"
+	"cmp"
 	"context"
 	"slices"
 
+	"lattice/internal/backoff"
 	"lattice/api"
 	"lattice/app"
 	"lattice/apply"
@@ -23,6 +26,9 @@ func (r *Runner) StopProject(ctx context.Context, project string) (api.ProjectCo
 
 // StartProject implements server.ProjectLifecycle.
 func (r *Runner) StartProject(ctx context.Context, project string) (api.ProjectContents, error) {
+	if err := r.checkNoTakedown(project); err != nil {
+		return api.ProjectContents{}, err
+	}
 	return r.onProject(ctx, project, func(ctx context.Context, e *apply.Engine, p apply.ProjectContents) error { return e.StartAll(ctx, p) })
 }
 
@@ -41,13 +47,25 @@ func (r *Runner) RemoveProject(ctx context.Context, project string, volumes []st
 // A projectAction changes a project, which has the contents p.
 type projectAction func(ctx context.Context, e *apply.Engine, p apply.ProjectContents) error
 
+// unattendedTakedownTime is how long a takedown continues after its client has left. Nobody can cancel it then, and an app that
+// doesn't stop must not block the project's deploys for long.
+const unattendedTakedownTime = 5 * time.Minute
+
 // takeDown is onProject for actions that stop apps, which a release would bring back. The error is an ErrConflict if a release is
-// running. Meanwhile, deploys on the brain wait, and local ones are refused. Once do has begun, it continues if the client leaves.
-func (r *Runner) takeDown(ctx context.Context, project string, do projectAction) (api.ProjectContents, error) {
+// running. Meanwhile, deploys on the brain wait, and local ones are refused.
+func (r *Runner) takeDown(request context.Context, project string, do projectAction) (api.ProjectContents, error) {
 	if err := r.beginTakedown(project); err != nil {
 		return api.ProjectContents{}, err
 	}
 	defer r.endTakedown(project)
+
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(request), deployTimeout)
+	defer cancel()
+	defer context.AfterFunc(r.term, cancel)()
+	defer context.AfterFunc(request, func() {
+		backoff.Sleep(ctx, unattendedTakedownTime)
+		cancel()
+	})()
 
 	release, err := r.projects.Acquire(ctx, project)
 	if err != nil {
@@ -55,9 +73,6 @@ func (r *Runner) takeDown(ctx context.Context, project string, do projectAction)
 	}
 	defer release()
 
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deployTimeout)
-	defer cancel()
-	defer context.AfterFunc(r.term, cancel)()
 	return r.onProject(ctx, project, do)
 }
 
@@ -83,6 +98,22 @@ func (r *Runner) endTakedown(project string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.takedowns, project)
+}
+
+// checkNoTakedown returns an ErrConflict while a project is being stopped or removed.
+func (r *Runner) checkNoTakedown(project string) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	if r.takedowns[project] {
+		return errTakedown(project)
+	}
+	return nil
+}
+
+// errTurnTaken says what has a project's turn.
+func (r *Runner) errTurnTaken(project string) error {
+	return cmp.Or(r.checkNoTakedown(project), errBusy(project))
 }
 
 func errTakedown(project string) error {

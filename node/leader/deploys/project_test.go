@@ -1,6 +1,7 @@
 package deploys
 
 import (
+	"strings"
 	"context"
 	"errors"
 	"testing"
@@ -47,6 +48,13 @@ func TestReleasesAndTakedownsExcludeEachOther(t *testing.T) {
 			}
 			if err := takeDown(); !errors.Is(err, app.ErrConflict) {
 				t.Errorf("a second request meanwhile: got %v, want a conflict", err)
+			}
+			if _, err := r.StartProject(t.Context(), "shop"); !errors.Is(err, app.ErrConflict) {
+				t.Errorf("a start meanwhile: got %v, want a conflict", err)
+			}
+			_, err := r.RollBack(t.Context(), app.ProjectRollback{Project: "shop"}, nil)
+			if err == nil || !strings.Contains(err.Error(), "is being stopped") {
+				t.Errorf("a rollback meanwhile: got %v, want the reason", err)
 			}
 			return launchLocal(r, "blog")
 		}

@@ -15,7 +15,7 @@ func (r *Runner) Purge(project string) error {
 	}
 	release, ok := r.projects.TryAcquire(project)
 	if !ok {
-		return errBusy(project)
+		return r.errTurnTaken(project)
 	}
 	defer release()
 

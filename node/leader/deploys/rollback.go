@@ -288,7 +288,7 @@ func (r *Runner) RollBack(ctx context.Context, req app.ProjectRollback, check fu
 	}
 	release, ok := r.projects.TryAcquire(req.Project)
 	if !ok {
-		return app.Deploy{}, errBusy(req.Project)
+		return app.Deploy{}, r.errTurnTaken(req.Project)
 	}
 	defer func() {
 		if err != nil {

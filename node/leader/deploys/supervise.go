@@ -230,7 +230,7 @@ func (r *Runner) awaitVerdict(ctx context.Context, j journal) error {
 func (r *Runner) Change(ctx context.Context, req Request, apps []string, change func(context.Context) error) (app.Deploy, error) {
 	release, ok := r.projects.TryAcquire(req.Project)
 	if !ok {
-		return app.Deploy{}, errBusy(req.Project)
+		return app.Deploy{}, r.errTurnTaken(req.Project)
 	}
 	release() // change may take long, and a deploy may be needed to repair it
 
