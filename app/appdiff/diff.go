@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 
 	"lattice/app"
 	"lattice/app/redact"
@@ -77,10 +78,25 @@ func CompareRevisions(revisions []app.Revision) []ComparedRevision {
 	return all
 }
 
-// Value returns the settable value of the field in a.
+// appFieldIndexes has the index sequences of the fields of an App by name. FieldByName would search all embedded structs each time.
+var appFieldIndexes = sync.OnceValue(func() map[string][]int {
+	indexes := map[string][]int{}
+	for _, f := range reflect.VisibleFields(reflect.TypeFor[app.App]()) {
+		indexes[f.Name] = f.Index
+	}
+	return indexes
+})
+
+// Value returns the settable value of the field in a, or the zero Value if App has no field with that name.
 func (f Field) Value(a *app.App) reflect.Value {
-	v := reflect.ValueOf(a).Elem()
-	for name := range strings.SplitSeq(f.Name, ".") {
+	path := strings.Split(f.Name, ".")
+	index, exists := appFieldIndexes()[path[0]]
+	if !exists {
+		return reflect.Value{}
+	}
+
+	v := reflect.ValueOf(a).Elem().FieldByIndex(index)
+	for _, name := range path[1:] {
 		v = v.FieldByName(name)
 	}
 	return v

@@ -1,15 +1,15 @@
 package deploys
 
 import (
-	"time"
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
-	"lattice/internal/backoff"
 	"lattice/api"
 	"lattice/app"
 	"lattice/apply"
+	"lattice/internal/backoff"
 )
 
 // This file does what 'ltc project stop', 'start' and 'remove' do, for clients that have no engine.

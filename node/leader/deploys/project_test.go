@@ -1,9 +1,9 @@
 package deploys
 
 import (
-	"strings"
 	"context"
 	"errors"
+	"strings"
 	"testing"
 
 	"lattice/app"
