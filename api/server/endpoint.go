@@ -122,6 +122,10 @@ func raw[In, Out any](e api.Endpoint[In, Out], handle gin.HandlerFunc) route {
 // from many cells.
 const viewInterval = 50 * time.Millisecond
 
+// singleViewInterval is viewInterval for one named object. Commands such as 'compose down' wait for one app after another, so the
+// delays add up.
+const singleViewInterval = 10 * time.Millisecond
+
 // watchable is like outOnly, but with watch=true the result is sent again after each change of the given kinds. If the
 // path has a :name, only changes to that name count.
 func watchable[Out any](e api.Endpoint[api.None, Out], handle func(*gin.Context) (Out, error), kinds ...changes.Kind) route {
@@ -147,8 +151,14 @@ func (s *server) respondOrWatch(c *gin.Context, status int, get func() (any, err
 	for _, kind := range kinds {
 		keys = append(keys, changes.Key{Kind: kind, Name: c.Param("name")})
 	}
+
+	interval := viewInterval
+	if c.Param("name") != "" {
+		interval = singleViewInterval
+	}
+
 	feed := s.cfg.Apps.Subscribe(keys...)
-	s.watch(c, s.stream, watchSource{changed: feed.Changed, get: get, interval: viewInterval, release: feed.Close})
+	s.watch(c, s.stream, watchSource{changed: feed.Changed, get: get, interval: interval, release: feed.Close})
 }
 
 // A job is work that can outlast the timeout of a request. A job may report progress before returning a result.
