@@ -206,12 +206,24 @@ func (b *Backups) BackUp(ctx context.Context, req api.BackupRequest, progress fu
 	}))
 }
 
+// mayHaveData reports whether a cell has created v. An instance can write to a new volume before the brain has recorded that.
+func mayHaveData(v app.VolumeStatus, status func(name string) (app.Status, error)) bool {
+	mounts := func(in app.Instance) bool {
+		return in.Started() && in.Cell == v.Cell && (in.App != v.App || in.Index == v.Index)
+	}
+	return v.Provisioned || slices.ContainsFunc(v.Apps, func(name string) bool {
+		st, _ := status(name) // a removed app has no instances
+		return slices.ContainsFunc(st.Instances, func(in app.Instance) bool { return in.Revision == st.App.Revision && mounts(in) })
+	})
+}
+
 // sources returns what a request is about.
 func (b *Backups) sources(req api.BackupRequest) (all []*source) {
 	covers := func(name string) bool { return req.Cluster || req.Project == app.ProjectOf(name) }
 	for _, v := range b.vc.volumes.List() {
 		exists := v.State != app.VolumeRemoving && v.State != app.VolumeSpare
-		inScope := covers(v.Owner()) && v.Provisioned && !v.IsSetAside() && b.vc.sched.Project(app.ProjectOf(v.Owner())).Fork == nil
+		isInFork := b.vc.sched.Project(app.ProjectOf(v.Owner())).Fork != nil
+		inScope := covers(v.Owner()) && !v.IsSetAside() && !isInFork && mayHaveData(v, b.vc.sched.Status)
 		if exists && (slices.Contains(req.Volumes, v.ID) || inScope) {
 			s := &source{volumeID: v.ID, apps: v.Apps}
 			s.Volume = v.VolumeKey
