@@ -164,6 +164,8 @@ func isHolder(r router) bool { return r.state.Holds() }
 
 // step looks at the machine and the other routers, and does what decide says.
 func (a *address) step() error {
+	began := time.Now()
+
 	// Only the kernel knows whether this router holds the address: it may have expired while the process was stalled.
 	l, holds, err := findLink(a.ip)
 	was := a.held.Swap(holds)
@@ -190,6 +192,13 @@ func (a *address) step() error {
 	if others := a.living(self, members); !slices.Equal(others, a.others) {
 		a.others = others
 		a.changed = time.Now()
+	}
+
+	// After a stall during the pings, renewing an expired address would take it back from its new holder.
+	if holds && time.Since(began) > interval {
+		if _, stillHolds, err := findLink(a.ip); !stillHolds {
+			return err
+		}
 	}
 
 	a.ours = a.ours || holds || slices.ContainsFunc(a.others, isHolder)
