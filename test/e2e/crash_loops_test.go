@@ -81,9 +81,10 @@ func TestAppsThatNeverStartBackOff(t *testing.T) {
 				}
 			}
 
-			if in := h.status(c.name).Instances[0]; !strings.Contains(in.Reason, c.reason) || in.Crashes < len(c.pauses) {
-				t.Errorf("status: %+v", in)
-			}
+			eventually(t, time.Minute, "the status has the crashes", func() string { // log lines can overtake the cell's report
+				in := h.status(c.name).Instances[0]
+				return either(strings.Contains(in.Reason, c.reason) && in.Crashes >= len(c.pauses), fmt.Sprintf("%+v", in))
+			})
 			for _, l := range h.logLines(c.name) {
 				if c.name == "nocommand" && l.Stream != app.Platform {
 					t.Errorf("the app, which never ran, said %q", l.Text)
