@@ -286,6 +286,21 @@ func (s *Scheduler) emitCellEvents(before map[string]app.Cell) {
 	}
 }
 
+// emitEarlierDeaths emits one event for each dead cell that this term has never seen, such as the previous leader's.
+// missing has the cells that are in use, but aren't members. The caller holds s.mu.
+func (s *Scheduler) emitEarlierDeaths(missing []app.Cell) {
+	for _, c := range missing {
+		_, seen := s.knownCells[c.ID]
+		if seen || c.State != app.CellDead || slices.Contains(s.diedEarlier, c.ID) {
+			continue
+		}
+
+		s.diedEarlier = append(s.diedEarlier, c.ID)
+		e, _ := cellEvent(c, "")
+		s.cfg.EmitEvent(e)
+	}
+}
+
 // cellEvent returns the event for a cell whose state was another before; "" if the cell is
 // new. ok is false if there is nothing to report.
 func cellEvent(c app.Cell, was app.CellState) (app.Event, bool) {
@@ -305,7 +320,7 @@ func cellEvent(c app.Cell, was app.CellState) (app.Event, bool) {
 	case c.State == app.CellSuspect:
 		e.Kind = app.EventCellSuspect
 		e.Message = "it does not answer: it keeps its routes and gets no new instances"
-	case c.State == app.CellDead: // also at the start of a term, since the cell may have died with the previous leader
+	case c.State == app.CellDead:
 		e.Kind = app.EventCellDead
 		e.Message = "it is gone: its instances are replaced"
 	default:

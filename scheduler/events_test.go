@@ -209,17 +209,6 @@ func TestCellOfThePreviousTermDoesNotJoinAgain(t *testing.T) {
 	}
 }
 
-func TestCellThatDiedBeforeTheElectionIsReportedOnce(t *testing.T) {
-	var got []string
-	s := &Scheduler{cfg: Config{Joined: []string{"a"}, EmitEvent: func(e app.Event) { got = append(got, e.Kind+" "+e.Cell) }}}
-	s.knownCells = map[string]app.Cell{"a": {ID: "a", State: app.CellDead}}
-	s.emitCellEvents(nil)
-	s.emitCellEvents(s.knownCells)
-	if want := []string{"cell.dead a"}; !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
-	}
-}
-
 func TestChangedFieldsHideValues(t *testing.T) {
 	a := app.App{
 		Name: "web", Spec: app.Spec{Image: "nginx", Env: map[string]string{"PASSWORD": "hunter2"}}, AppStatus: app.AppStatus{Revision: 1},

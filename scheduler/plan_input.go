@@ -19,6 +19,7 @@ func (s *Scheduler) updatePlanner(cells []app.Cell, now time.Time) ([]app.Cell, 
 	defer s.mu.Unlock()
 
 	s.planCells = s.completeCells(append(s.planCells[:0], cells...))
+	s.emitEarlierDeaths(s.planCells[len(cells):])
 	cells = s.planCells
 	s.planner.SetCells(cells, s.drains)
 	s.planner.SetSnapshotCells(s.hasSnapshots, s.volumeController.NeedsSnapshots)

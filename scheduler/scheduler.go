@@ -135,6 +135,7 @@ type Scheduler struct {
 	mu            sync.Mutex      // guards the fields below; never held during a write to the store
 	routed        []app.Instance  // reused by Routable
 	listedCells   map[string]bool // reused by completeCells
+	diedEarlier   []string        // the cells that emitEarlierDeaths has reported
 	apps          map[string]app.App
 	revisions     map[app.RevisionKey]app.Revision
 	specs         map[app.RevisionKey]*app.App // of revisions; changed only with writeMu held too, so that the planner can read it

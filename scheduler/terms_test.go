@@ -95,6 +95,38 @@ func TestCellThatWasSeenDyingGetsNoGrace(t *testing.T) {
 	until(t, sch, "only the instance on a has moved", func() bool { return placedOn(sch, "web") == "c b" })
 }
 
+func TestCellThatDiedBeforeTheElectionIsReportedOnce(t *testing.T) {
+	t.Parallel()
+	deaths := make(chan string, 100)
+	members := newFakeMembers(aliveCell("c", 1000))
+	st := storeWithWeb(t)
+	keepsInUse := app.StoredVolume{ID: app.NewGUID(), VolumeKey: app.VolumeKey{App: "db", Name: "data"}, Cell: "a"}
+	if err := st.Commit(app.StoreChange{PutVolumes: []app.StoredVolume{keepsInUse}}); err != nil {
+		t.Fatal(err)
+	}
+
+	sch := startWith(t, scheduler.Config{
+		Store: st, Members: members.Get, RestartGrace: time.Hour,
+		SeenDead: func(cell string) bool { return cell == "a" },
+		EmitEvent: func(e app.Event) {
+			if e.Kind == app.EventCellDead {
+				deaths <- e.Cell
+			}
+		},
+	})
+	until(t, sch, "the instance has left a", func() bool { return placedOn(sch, "web") == "c b" })
+	members.Set(aliveCell("d", 1000))
+	until(t, sch, "the instance has left c", func() bool { return placedOn(sch, "web") == "d b" })
+
+	var got []string
+	for len(deaths) > 0 {
+		got = append(got, <-deaths)
+	}
+	if strings.Join(got, " ") != "a c" {
+		t.Errorf("got the deaths of %q, want a and c, but not b, which may still come back", got)
+	}
+}
+
 func TestRoutesAreInheritedUntilTheCellReports(t *testing.T) {
 	t.Parallel()
 	sch, err := scheduler.New(scheduler.Config{Store: storeWithWeb(t), Log: slog.New(slog.DiscardHandler)})
