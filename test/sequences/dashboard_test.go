@@ -47,7 +47,7 @@ func (r *run) editFile(string) error {
 	}
 
 	next := r.source
-	next.variable++
+	next.variable = r.nextVariable()
 	from, to := fmt.Sprint("VARIABLE: v", r.source.variable), fmt.Sprint("VARIABLE: v", next.variable)
 	err = r.click("edit the file to have "+to, func(ctx context.Context) error {
 		stored, err := r.api.ReleaseFiles(ctx, all[newest].ID)

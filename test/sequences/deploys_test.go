@@ -182,9 +182,13 @@ func (r *run) convert(mode string) error {
 	return nil
 }
 
+// nextVariable returns a value that the project has never had, because a commit that repeats a version that was rolled back
+// isn't deployed. Odd and even values alternate, which changes the paths of nested mounts.
+func (r *run) nextVariable() int { return 2*r.nextNumber() + 1 - r.source.variable%2 }
+
 func (r *run) changeVariable(way string) error {
 	next := r.source
-	next.variable++
+	next.variable = r.nextVariable()
 	began := time.Now()
 	if err := r.deploy(way, next); err != nil {
 		return err

@@ -3,6 +3,7 @@ package sequences
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"lattice/app"
 	"lattice/internal/diskspace/disktest"
@@ -29,8 +30,7 @@ func (r *run) harmDisk(how string) error {
 	defer r.witness.locked(func() { r.witness.diskFails = false })
 	r.note("# %s the disk with the data directory of %s", how, m.Name)
 	if how == "fill" {
-		defer disktest.Fill(r.t, m.DataDisk(), 0)()
-		return r.leaveFullDisk(m.Name)
+		return r.fillAndLeave(m.Name, m.DataDisk())
 	}
 
 	must(r.t, m.KillDisk())
@@ -44,14 +44,28 @@ func (r *run) harmDisk(how string) error {
 	return err
 }
 
-// leaveFullDisk moves the volumes that are in use on a cell to their copies, once one of them reports the full disk. A volume only does
-// that after a failed write, and another may still have room in the blocks that it has.
-func (r *run) leaveFullDisk(cell string) error {
+// fillAndLeave fills a cell's disk, and moves the volumes that are in use there to their copies once one of them reports the full disk.
+// A volume only does that after a failed write, and another may still have room in the blocks that it has.
+func (r *run) fillAndLeave(cell, disk string) error {
+	const refillInterval = 20 * time.Second // the cell makes room by deleting unused images
+	var filledAt time.Time
+	var fills []func()
+	defer func() {
+		for _, free := range fills {
+			free()
+		}
+	}()
+
 	isThere := func(v app.VolumeStatus) bool { return v.Cell == cell && v.State == app.VolumeInUse }
 	isFull := func(v app.VolumeStatus) bool { return isThere(v) && strings.Contains(v.Problem, "is full") }
 	err := r.await("the full disk is reported", func() bool {
 		all := r.volumes()
-		return slices.ContainsFunc(all, isFull) || !slices.ContainsFunc(all, isThere)
+		done := slices.ContainsFunc(all, isFull) || !slices.ContainsFunc(all, isThere)
+		if !done && time.Since(filledAt) > refillInterval {
+			fills = append(fills, disktest.Fill(r.t, disk, 0))
+			filledAt = time.Now()
+		}
+		return done
 	})
 
 	for err == nil {
