@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path"
 	"path/filepath"
 	"slices"
@@ -113,35 +114,105 @@ func (e *Engine) switchCopies(ctx context.Context, d *Deployment) error {
 		users = append(users, t.users...)
 	}
 
+	if len(d.files.turns) > 0 { // an older brain doesn't know RolloutOptions.IfStopped
+		if err := e.Brain.RequireProtocol(ctx, app.Protocol6, "turning a directory into a volume"); err != nil {
+			return err
+		}
+	}
+
+	marks, err := e.stopForCopy(ctx, d, users)
+	if err != nil {
+		return err
+	}
+	if err := e.moveCopies(ctx, d, marks); err != nil {
+		return err
+	}
+	return e.turnIntoVolumes(ctx, d, marks)
+}
+
+// stopForCopy stops the named apps of d, and returns their marks by name.
+func (e *Engine) stopForCopy(ctx context.Context, d *Deployment, names []string) (map[string]app.StopMark, error) {
+	marks := map[string]app.StopMark{}
 	for i, step := range slices.Backward(d.Steps) {
-		if !slices.Contains(users, step.App) {
+		if !slices.Contains(names, step.App) {
 			continue
 		}
 
 		e.Progress.Info("Stopping %s", step.App)
-		_, err := e.Brain.SetStopped(ctx, step.App, true)
+		stopped, err := e.Brain.SetStopped(ctx, step.App, true)
 		if err == nil {
+			marks[step.App] = stopped.StopMark()
 			d.Steps[i].have, err = e.AwaitStopped(ctx, step.App)
 		}
 		if err != nil && !errors.Is(err, app.ErrNotFound) {
-			return fmt.Errorf("stop %s: %w", step.App, err)
+			return nil, fmt.Errorf("stop %s: %w", step.App, err)
+		}
+	}
+	return marks, nil
+}
+
+// checkStillStopped returns an error if another command or deploy has started one of the apps since stopForCopy.
+func (e *Engine) checkStillStopped(ctx context.Context, marks map[string]app.StopMark) error {
+	for _, name := range slices.Sorted(maps.Keys(marks)) {
+		now, err := e.Brain.App(ctx, name)
+		if err == nil {
+			err = now.App.CheckStillStopped(marks[name])
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// moveCopies carries out the switches of d. The volumes have to be removed, or the project would go back to them after 'down'.
+// That comes last, so that a service that is started during the copying still finds all of its data.
+func (e *Engine) moveCopies(ctx context.Context, d *Deployment, marks map[string]app.StopMark) error {
+	failure := func(s copySwitch, err error) error {
+		return &Failure{
+			Kind: Failed, Err: fmt.Errorf("move the volume %s into %s: %w", s.stored.VolumeKey, s.to.Source, err),
+			Hint: "the volume is still there: try again, or keep using it by running 'ltc compose up -d'",
 		}
 	}
 
-	for _, s := range switches {
-		if err := e.moveCopy(ctx, &d.files.uploads, s); err != nil {
-			return &Failure{
-				Kind: Failed, Err: fmt.Errorf("move the volume %s into %s: %w", s.stored.VolumeKey, s.to.Source, err),
-				Hint: "the volume is still there: try again, or keep using it by running 'ltc compose up -d'",
-			}
+	var backups []string
+	for _, s := range d.files.switches {
+		backup, err := e.mirrorCopy(ctx, &d.files.uploads, s)
+		if err == nil {
+			err = e.checkStillStopped(ctx, marks)
 		}
+		if err != nil {
+			return failure(s, err)
+		}
+		backups = append(backups, backup)
 	}
 
+	for i, s := range d.files.switches {
+		if err := e.Brain.RemoveVolume(ctx, s.stored.ID); err != nil {
+			return failure(s, err)
+		}
+		e.Progress.Info("%s has its files now. The volume is kept as the backup %s.", s.to.Source, backups[i])
+	}
+	return nil
+}
+
+// turnIntoVolumes carries out the turns of d. The brain checks the marks once more when the services get the volumes.
+func (e *Engine) turnIntoVolumes(ctx context.Context, d *Deployment, marks map[string]app.StopMark) error {
 	for _, t := range d.files.turns {
-		if err := e.turnIntoVolume(ctx, t); err != nil {
+		err := e.turnIntoVolume(ctx, t)
+		if err == nil {
+			err = e.checkStillStopped(ctx, marks)
+		}
+		if err != nil {
 			return &Failure{
 				Kind: Failed, Err: fmt.Errorf("copy %s into the volume %s: %w", t.from.Source, t.to.Source, err),
 				Hint: "the directory is unchanged: try again, or keep using it by running 'ltc compose up -d'",
+			}
+		}
+
+		for i, step := range d.Steps {
+			if slices.Contains(t.users, step.App) {
+				d.Steps[i].ifStopped = marks[step.App]
 			}
 		}
 	}
@@ -166,9 +237,8 @@ func checkSwitch(d *Deployment, users []string, what string) error {
 	return nil
 }
 
-// moveCopy lets a task make the directory equal to its copy, and then replaces the copy by a backup. While the volume exists,
-// the project would go back to it after 'down'.
-func (e *Engine) moveCopy(ctx context.Context, uploads *Uploads, s copySwitch) error {
+// mirrorCopy lets a task make the directory equal to its copy, backs the copy up, and returns the backup's name.
+func (e *Engine) mirrorCopy(ctx context.Context, uploads *Uploads, s copySwitch) (string, error) {
 	e.Progress.Info("Moving the volume %s into %s", s.stored.VolumeKey, s.to.Source)
 	s.from.Path = "/from"
 	s.to.Path = "/to"
@@ -183,20 +253,14 @@ func (e *Engine) moveCopy(ctx context.Context, uploads *Uploads, s copySwitch) e
 		a.Command = append(a.Command, s.file)
 	}
 	if err := e.Upload(ctx, uploads, a); err != nil {
-		return err
+		return "", err
 	}
 	if _, err := e.runHelper(ctx, a, ""); err != nil {
-		return err
+		return "", err
 	}
 
 	backup, err := e.Brain.BackUpVolume(ctx, s.stored.ID, api.VolumeBackupRequest{OrArchive: true}, func(app.VolumeProgress) {})
-	if err == nil {
-		err = e.Brain.RemoveVolume(ctx, s.stored.ID)
-	}
-	if err == nil {
-		e.Progress.Info("%s has its files now. The volume is kept as the backup %s.", s.to.Source, backup.Name)
-	}
-	return err
+	return backup.Name, err
 }
 
 // runHelper runs a as a task, and deletes that afterwards. It returns the content of resultFile, unless that is empty.

@@ -1,11 +1,22 @@
 package e2e
 
 import (
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"lattice/api"
 	"lattice/app"
 )
 
@@ -71,6 +82,130 @@ func TestDirectoryBecomesAVolume(t *testing.T) {
 	conversion.Wait()
 	h.ltc(compose("up", "-d")...)
 	inside("cat /data/new; wc -c </data/large", "back 104857600")
+}
+
+// A service that is started during a conversion writes to the original, so the conversion must fail.
+func TestStartDuringAConversion(t *testing.T) {
+	t.Parallel()
+	h := newLab(t, "brain").host("brain")
+	h.up()
+	h.bring("cluster/shop/box:1", boxImage(t))
+	dir := h.folder("shop", map[string]string{
+		"compose.yaml": `services: {db: {image: "cluster/shop/box:1", user: root, init: true, command: sleep 1d, volumes: [./data:/data]}}`,
+		"data/log":     "",
+	})
+	compose := func(args ...string) []string { return append([]string{"compose", "--project-directory", dir}, args...) }
+	h.ltc(compose("up", "-d")...)
+
+	written := ""
+	write := func() {
+		t.Helper()
+		written += "x"
+		if got := h.ltc("exec", "db.shop", "--", "sh", "-c", "printf x >>/data/log; cat /data/log"); got != written {
+			t.Fatalf("the file has %q, want %q", got, written)
+		}
+	}
+
+	const afterTheCopy, atTheUpdate = "DELETE /api/v1/tasks/", "PUT /api/v1/apps/"
+	disturb := func(mode, moment string, stopsAgain bool) {
+		t.Helper()
+		out, err := h.ltcHeldAt(moment, "db.shop", func() {
+			h.ltc(compose("start")...)
+			write()
+			if stopsAgain {
+				h.ltc(compose("stop")...)
+			}
+		}, compose("up", "-d", "--directories", mode)...)
+		t.Logf("--directories %s, held at %s:\n%s", mode, moment, out)
+
+		h.ltc(compose("up", "-d")...)
+		write()
+		if err == nil || !strings.Contains(out, "db.shop was started while its data was being copied") {
+			t.Fatalf("the conversion ended with %v, want an error that names the start", err)
+		}
+	}
+
+	disturb("volume", afterTheCopy, false)
+	disturb("volume", atTheUpdate, false)
+	disturb("volume", atTheUpdate, true)
+	h.ltc(compose("up", "-d", "--directories", "volume")...)
+	write()
+
+	disturb("mount", afterTheCopy, true)
+	h.ltc(compose("up", "-d", "--directories", "mount")...)
+	write()
+	h.run("grep", "-qx", written, dir+"/data/log")
+}
+
+// ltcHeldAt runs ltc, holds back its first request that begins with "METHOD /path" while the app is stopped, and calls
+// meanwhile. It returns what ltc has printed, and its error.
+func (h *host) ltcHeldAt(request, name string, meanwhile func(), args ...string) (string, error) {
+	h.t.Helper()
+	brain := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "https", Host: h.addr + ":7443"})
+	brain.Transport = &http.Transport{DisableKeepAlives: true, DialContext: h.dial, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
+	arrived := make(chan chan struct{})
+	proxy := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(r.Method+" "+r.URL.Path, request) {
+			released := make(chan struct{})
+			arrived <- released
+			<-released
+		}
+		brain.ServeHTTP(w, r)
+	}))
+	proxy.Listener.Close()
+	ln, err := h.in.Listen("127.0.0.1:0")
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	proxy.Listener = ln
+	proxy.TLS = &tls.Config{Certificates: []tls.Certificate{selfSignedForAPI(h.t)}}
+	proxy.StartTLS()
+	defer proxy.Config.Close() // unlike proxy.Close, this doesn't wait for a request that is held
+
+	ca := h.write("proxy.crt", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: proxy.Certificate().Raw})))
+	var out strings.Builder
+	cmd := h.command(h.binary, args...)
+	cmd.Env = append(cmd.Env, "LATTICE_TARGET="+proxy.URL, "LATTICE_TOKEN="+h.token(), "LATTICE_CA="+ca)
+	cmd.Stdout = &out
+	cmd.Stderr = &out
+	if err := cmd.Start(); err != nil {
+		h.t.Fatal(err)
+	}
+	defer cmd.Process.Kill()
+	defer time.AfterFunc(3*time.Minute, func() { cmd.Process.Kill() }).Stop()
+
+	ended := make(chan error, 1)
+	go func() { ended <- cmd.Wait() }()
+	for called := false; ; {
+		select {
+		case err := <-ended:
+			return out.String(), err
+		case released := <-arrived:
+			if !called && h.status(name).App.Stopped {
+				called = true
+				meanwhile()
+			}
+			close(released)
+		}
+	}
+}
+
+// selfSignedForAPI returns a certificate with the name that ltc expects of a brain.
+func selfSignedForAPI(t *testing.T) tls.Certificate {
+	t.Helper()
+	public, key, err := ed25519.GenerateKey(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	about := &x509.Certificate{
+		DNSNames: []string{api.ServerName}, IsCA: true, BasicConstraintsValid: true, NotAfter: time.Now().Add(time.Hour),
+	}
+	der, err := x509.CreateCertificate(rand.Reader, about, about, public, key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 }
 
 // Once a host path and a directory of the project are volumes, nothing but the way back lets the service see the originals.
