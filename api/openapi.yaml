@@ -13305,9 +13305,6 @@ components:
         ignore_down:
           description: '`ignore_down` replaces healthy instances without waiting for instances that are down. The option also applies to a rollout in progress.'
           type: boolean
-        if_stopped:
-          description: '`if_stopped` makes the update fail with a conflict unless the app has stayed stopped since it had this mark. The mark isn''t kept with the rollout.'
-          $ref: '#/components/schemas/StopMark'
         from:
           description: previous revision.
           type: integer
@@ -14654,18 +14651,6 @@ components:
         fork_of:
           description: the parent, if the app's project is a fork.
           type: string
-    StopMark:
-      description: A StopMark identifies the period since a Compose service was last started. The zero value matches no app.
-      type: object
-      properties:
-        created_at:
-          description: when the app was created.
-          type: string
-          format: date-time
-        start:
-          description: the number of its latest start order, or 0.
-          type: integer
-          format: int64
     StoredImage:
       description: A StoredImage is an image in the brain's registry.
       type: object
@@ -15146,9 +15131,6 @@ components:
         ignore_down:
           description: '`ignore_down` replaces healthy instances without waiting for instances that are down. The option also applies to a rollout in progress.'
           type: boolean
-        if_stopped:
-          description: '`if_stopped` makes the update fail with a conflict unless the app has stayed stopped since it had this mark. The mark isn''t kept with the rollout.'
-          $ref: '#/components/schemas/StopMark'
         pull:
           description: ask the registry again which digest the image's tag refers to.
           type: boolean

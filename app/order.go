@@ -108,21 +108,3 @@ func (a App) WithOrder(o Order, now time.Time) App {
 	a.Stopped = o.Stops() || (a.Stopped && !o.Starts())
 	return a
 }
-
-// A StopMark identifies the period since a Compose service was last started. The zero value matches no app.
-type StopMark struct {
-	CreatedAt time.Time `json:"created_at"` // when the app was created
-	Start     uint64    `json:"start"`      // the number of its latest start order, or 0
-}
-
-// StopMark returns the mark for CheckStillStopped. a must be stopped.
-func (a App) StopMark() StopMark { return StopMark{CreatedAt: a.CreatedAt, Start: a.Orders.Start} }
-
-// CheckStillStopped returns ErrConflict if a has been started or created again since it had the mark, even if it's stopped
-// again by now. Only Compose services count their starts, so other apps merely have to be stopped.
-func (a App) CheckStillStopped(m StopMark) error {
-	if a.Stopped && a.CreatedAt.Equal(m.CreatedAt) && a.Orders.Start == m.Start {
-		return nil
-	}
-	return Conflict("%s was started while its data was being copied, so the copy may be out of date", a.Name)
-}

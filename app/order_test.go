@@ -1,7 +1,6 @@
 package app_test
 
 import (
-	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -39,33 +38,6 @@ func TestDetachedVolumesHaveValidKeys(t *testing.T) {
 		v := app.StoredVolume{ID: app.NewGUID(), VolumeKey: app.VolumeKey{App: name, Name: app.PathVolume("/data")}}
 		if got := v.Detached(); !got.IsValid() || got.App == name || app.ProjectOf(got.App) != app.ProjectOf(name) {
 			t.Errorf("%s: got %s", name, got.VolumeKey)
-		}
-	}
-}
-
-func TestCheckStillStopped(t *testing.T) {
-	now := time.Now()
-	after := func(a app.App, actions ...app.OrderAction) app.App {
-		for _, action := range actions {
-			a = a.WithOrder(app.Order{Action: action}, now)
-		}
-		return a
-	}
-	stopped := after(app.App{AppStatus: app.AppStatus{CreatedAt: now}}, app.OrderStop)
-
-	for name, c := range map[string]struct {
-		later app.App
-		want  error
-	}{
-		"unchanged":             {stopped, nil},
-		"stopped twice":         {after(stopped, app.OrderStop), nil},
-		"started":               {after(stopped, app.OrderStart), app.ErrConflict},
-		"started and stopped":   {after(stopped, app.OrderStart, app.OrderStop), app.ErrConflict},
-		"restarted and stopped": {after(stopped, app.OrderRestart, app.OrderStop), app.ErrConflict},
-		"created again":         {after(app.App{AppStatus: app.AppStatus{CreatedAt: now.Add(time.Second)}}, app.OrderStop), app.ErrConflict},
-	} {
-		if err := c.later.CheckStillStopped(stopped.StopMark()); !errors.Is(err, c.want) {
-			t.Errorf("%s: got %v, want %v", name, err, c.want)
 		}
 	}
 }

@@ -35,10 +35,6 @@ type RolloutOptions struct {
 	// IgnoreDown replaces healthy instances without waiting for instances that are down. The option also applies to a
 	// rollout in progress.
 	IgnoreDown bool `json:"ignore_down,omitempty"`
-
-	// IfStopped makes the update fail with a conflict unless the app has stayed stopped since it had this mark. The mark
-	// isn't kept with the rollout.
-	IfStopped StopMark `json:"if_stopped,omitzero"`
 }
 
 // RolloutState is the state of a rollout.

@@ -44,8 +44,6 @@ type Step struct {
 
 	warnings []string // see upgradeWarnings
 
-	ifStopped app.StopMark // set if the app was stopped to copy its directories into volumes
-
 	newSecret  bool // a secret that it uses changes
 	secretOnly bool // and nothing else does
 	mustRun    bool // in a rehearsal: the app is started even if it is stopped

@@ -202,7 +202,6 @@ func (e *Engine) update(ctx context.Context, s *Step, o app.RolloutOptions) (app
 	}
 
 	e.rebase(s, now.App)
-	o.IfStopped = s.ifStopped
 	return e.Brain.UpdateApp(ctx, s.Want, o, false)
 }
 

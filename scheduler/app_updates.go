@@ -25,16 +25,7 @@ func (s *Scheduler) Update(ctx context.Context, a app.App, o app.RolloutOptions)
 
 // prepareUpdate returns the update for changeApp that replaces the spec by a.
 func (s *Scheduler) prepareUpdate(ctx context.Context, a app.App, o app.RolloutOptions) func(app.App) (app.App, app.StoreChange, error) {
-	mark := o.IfStopped
-	o.IfStopped = app.StopMark{}
-
 	return func(now app.App) (app.App, app.StoreChange, error) {
-		if mark != (app.StopMark{}) {
-			if err := now.CheckStillStopped(mark); err != nil {
-				return now, app.StoreChange{}, fmt.Errorf("%w: run the command again", err)
-			}
-		}
-
 		if a.Revision != now.Revision {
 			return now, app.StoreChange{}, fmt.Errorf("app %q is at revision %d and not at %d: it was %w",
 				a.Name, now.Revision, a.Revision, app.ErrConflict)

@@ -54,6 +54,9 @@ func (r *run) editFile(string) error {
 		if err != nil || stored.ReadOnly != "" {
 			return fmt.Errorf("the file can't be edited: %v %s", err, stored.ReadOnly)
 		}
+		if !strings.Contains(stored.Files[next.fileName()], next.image()) { // a restored brain lacks the latest release
+			return fmt.Errorf("the plan would bring back another image than %s, so the user cancels", next.image())
+		}
 
 		stored.Files[next.fileName()] = strings.ReplaceAll(stored.Files[next.fileName()], from, to)
 		d, err := r.api.EditRelease(ctx, all[newest].ID, api.ReleaseEdit{Files: stored.Files, Prune: true})

@@ -1,6 +1,7 @@
 package sequences
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -30,7 +31,7 @@ func (r *run) harmDisk(how string) error {
 	defer r.witness.locked(func() { r.witness.diskFails = false })
 	r.note("# %s the disk with the data directory of %s", how, m.Name)
 	if how == "fill" {
-		return r.fillAndLeave(m.Name, m.DataDisk())
+		return errors.Join(r.fillAndLeave(m.Name, m.DataDisk()), r.awaitWritable())
 	}
 
 	must(r.t, m.KillDisk())
@@ -42,6 +43,15 @@ func (r *run) harmDisk(how string) error {
 		return off
 	}
 	return err
+}
+
+// awaitWritable waits until no writer has reported an error for a while. Other services' volumes stay on a disk that was full.
+func (r *run) awaitWritable() error {
+	const quiet = 3 * time.Second
+	hasFailed := func(w report) bool { return slices.ContainsFunc(w.Stores, func(s store) bool { return s.Error != "" }) }
+	return r.await("all services can write again", func() bool {
+		return !slices.ContainsFunc(r.witness.heardSince(time.Now().Add(-quiet)), hasFailed)
+	})
 }
 
 // fillAndLeave fills a cell's disk, and moves the volumes that are in use there to their copies once one of them reports the full disk.
