@@ -90,7 +90,7 @@ var (
 	DryRunEditRelease = dryRunOf[app.DeployPlan](EditRelease)
 )
 
-const returnsContents = "A stream whose last line is what the project has afterwards, or an `ErrorBody`. Disconnecting stops the work."
+const returnsContents = "A stream whose last line is what the project has afterwards, or an `ErrorBody`."
 
 // The endpoints that act on everything in a project.
 var (

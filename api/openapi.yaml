@@ -4261,7 +4261,7 @@ paths:
           schema: {type: string}
       responses:
         "200":
-          description: A stream whose last line is what the project has afterwards, or an `ErrorBody`. Disconnecting stops the work.
+          description: A stream whose last line is what the project has afterwards, or an `ErrorBody`.
           content:
             application/x-ndjson:
               schema: {$ref: '#/components/schemas/ProjectContents'}
@@ -4288,7 +4288,7 @@ paths:
           schema: {type: string}
       responses:
         "200":
-          description: A stream whose last line is what the project has afterwards, or an `ErrorBody`. Disconnecting stops the work.
+          description: A stream whose last line is what the project has afterwards, or an `ErrorBody`.
           content:
             application/x-ndjson:
               schema: {$ref: '#/components/schemas/ProjectContents'}
@@ -4320,7 +4320,7 @@ paths:
             schema: {$ref: '#/components/schemas/ProjectRemoval'}
       responses:
         "200":
-          description: A stream whose last line is what the project has afterwards, or an `ErrorBody`. Disconnecting stops the work.
+          description: A stream whose last line is what the project has afterwards, or an `ErrorBody`.
           content:
             application/x-ndjson:
               schema: {$ref: '#/components/schemas/ProjectContents'}
@@ -8647,6 +8647,20 @@ components:
           description: '`cells` maps the machine addresses of every other cell to that cell''s private address.'
           type: object
           additionalProperties: {type: string, examples: [10.0.0.7]}
+    Converting:
+      description: Converting records that a helper task has begun to copy a directory into a volume, or back. The zero value means that none has.
+      type: object
+      required: [path]
+      properties:
+        path:
+          description: the directory on the volume's cell.
+          type: string
+        to_volume:
+          description: 'false: from the volume to the directory.'
+          type: boolean
+        writer:
+          description: 'an app or task that may have written to the source since; empty: none.'
+          type: string
     CopyStatus:
       description: A CopyStatus is the state of a copy of a volume.
       type: object
@@ -15768,6 +15782,9 @@ components:
         directory:
           description: '`directory` means that the volume has stood in for a user''s directory (`Volume.files`). The data that apps wrote there exists nowhere else.'
           type: boolean
+        converting:
+          description: the latest attempt to copy between the volume and a directory.
+          $ref: '#/components/schemas/Converting'
         settings:
           description: of this volume alone.
           $ref: '#/components/schemas/VolumeSettings'

@@ -194,3 +194,56 @@ func (s Status) PinningMounts() (paths []string) {
 func ConversionAdvice(program, project string) string {
 	return fmt.Sprintf("run '%s compose --project %s up -d --directories volume' in the project's directory", program, project)
 }
+
+// Converting records that a helper task has begun to copy a directory into a volume, or back. The zero value means that none has.
+type Converting struct {
+	Path     string `json:"path"`                // the directory on the volume's cell
+	ToVolume bool   `json:"to_volume,omitempty"` // false: from the volume to the directory
+	Writer   string `json:"writer,omitempty"`    // an app or task that may have written to the source since; empty: none
+}
+
+// IsHelper reports whether a is the workload of a task that runs HelperProgram.
+func (a *App) IsHelper() bool { return slices.Index(a.Command, HelperProgram) == 0 }
+
+// Converts returns the volume that a helper task copies to or from, and the record for it. ok is false for other tasks.
+func (t *Task) Converts() (key VolumeKey, c Converting, ok bool) {
+	if !t.App.IsHelper() || len(t.App.Volumes) != 2 {
+		return key, c, false
+	}
+
+	directory, volume := t.App.Volumes[0], t.App.Volumes[1]
+	if directory.IsNamed() {
+		directory, volume = volume, directory
+	}
+	c = Converting{Path: directory.Source, ToVolume: directory.ReadOnly}
+	return volume.Key(t.Name, 0), c, directory.IsHostPath() && volume.IsNamed()
+}
+
+// IsConverting reports whether v's conversion has begun and isn't complete. It's complete when an app has the new volume, or when
+// the old one is removed.
+func (v StoredVolume) IsConverting() bool {
+	isAdopted := v.Converting.ToVolume && v.Directory
+	return v.Converting.Path != "" && !isAdopted && !v.Removing
+}
+
+// SourceIsWrittenBy reports whether the app or task a can write to what v's conversion copies. Other projects don't count for a
+// directory, because they may have the same path on another machine.
+func (v StoredVolume) SourceIsWrittenBy(a *App) bool {
+	return slices.ContainsFunc(a.WrittenData(0), func(d Data) bool {
+		if !v.Converting.ToVolume {
+			return d.Kind == DataVolume && v.Is(d.Volume)
+		}
+		isOwnProject := v.Is(Volume{Source: v.Name, Shared: true}.Key(a.Name, 0))
+		isWholeMachine := d.Path == "/" // such a service monitors the machine, and isn't stopped
+		return isOwnProject && !isWholeMachine && d.Overlaps(Data{Kind: DataHostPath, Path: v.Converting.Path})
+	})
+}
+
+// CheckConverting returns ErrConflict if v's conversion must not be completed, because its copy may lack writes.
+func (v StoredVolume) CheckConverting() error {
+	if !v.IsConverting() || v.Converting.Writer == "" {
+		return nil
+	}
+	return Conflict("%s has run while its data was being copied between %s and the volume %s, so the copy may be out of date: "+
+		"run the command again", v.Converting.Writer, v.Converting.Path, v.VolumeKey)
+}

@@ -87,3 +87,38 @@ func FuzzConversion(f *testing.F) {
 		app.Conversions{c}.Apply("shop", []app.Volume{{Source: source}, projectMount(source, "/d")})
 	})
 }
+
+func TestWhoDisturbsAConversion(t *testing.T) {
+	volume := app.Volume{Source: "data", Shared: true}
+	for _, c := range []struct {
+		toVolume bool
+		name     string
+		mount    app.Volume
+		want     bool
+	}{
+		{true, "db.shop", app.Volume{Source: "/srv/db"}, true},
+		{true, "db.shop", app.Volume{Source: "/srv"}, true},
+		{true, "db.shop", app.Volume{Source: "/srv/db/wal"}, true},
+		{true, "db.shop", app.Volume{Source: "/srv/db2"}, false},
+		{true, "db.shop", app.Volume{Source: "/srv/db", ReadOnly: true}, false},
+		{true, "db.other", app.Volume{Source: "/srv/db"}, false},
+		{true, "db.shop", volume, false},
+		{false, "db.shop", volume, true},
+		{false, "db.other", volume, false},
+		{false, "db.shop", app.Volume{Source: "/srv/db"}, false},
+	} {
+		helper := app.Task{Name: "switch.shop"}
+		helper.App.Command = []string{app.HelperProgram}
+		helper.App.Volumes = []app.Volume{volume, {Source: "/srv/db", ReadOnly: c.toVolume}}
+		key, converting, ok := helper.Converts()
+		v := app.StoredVolume{VolumeKey: key, Converting: converting}
+		if !ok || !v.IsConverting() {
+			t.Fatalf("the helper's conversion isn't recognised: %+v", v)
+		}
+
+		a := app.App{Name: c.name, Spec: app.Spec{Volumes: []app.Volume{c.mount}}}
+		if got := v.SourceIsWrittenBy(&a); got != c.want {
+			t.Errorf("%+v: got %v", c, got)
+		}
+	}
+}

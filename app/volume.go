@@ -222,6 +222,8 @@ type StoredVolume struct {
 	// there exists nowhere else.
 	Directory bool `json:"directory,omitempty"`
 
+	Converting Converting `json:"converting,omitzero"` // the latest attempt to copy between the volume and a directory
+
 	Settings    VolumeSettings `json:"settings,omitzero"`     // of this volume alone
 	AppSettings VolumeSettings `json:"app_settings,omitzero"` // the settings from App.VolumeSettings, which outlast the apps
 

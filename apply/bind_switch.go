@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"path"
 	"path/filepath"
 	"slices"
@@ -66,7 +65,11 @@ func (b *binder) planSwitch(d, holder *directory, m mounting) error {
 
 	s.to = to
 	d.turned = isTurned(stored)
-	s.from.Files, err = b.packVolume(d)
+	if stored.IsConverting() && !d.turned { // what an earlier attempt has put in the directory must not pass for edits
+		s.from.NoCopy = true
+	} else {
+		s.from.Files, err = b.packVolume(d)
+	}
 	b.switches = append(b.switches, s)
 	b.local.carried = append(b.local.carried, app.Data{Kind: app.DataVolume, Volume: d.key(d.volume), Path: "/"})
 	return err
@@ -114,107 +117,77 @@ func (e *Engine) switchCopies(ctx context.Context, d *Deployment) error {
 		users = append(users, t.users...)
 	}
 
-	if len(d.files.turns) > 0 { // an older brain doesn't know RolloutOptions.IfStopped
-		if err := e.Brain.RequireProtocol(ctx, app.Protocol6, "turning a directory into a volume"); err != nil {
-			return err
-		}
-	}
-
-	marks, err := e.stopForCopy(ctx, d, users)
-	if err != nil {
-		return err
-	}
-	if err := e.moveCopies(ctx, d, marks); err != nil {
-		return err
-	}
-	return e.turnIntoVolumes(ctx, d, marks)
-}
-
-// stopForCopy stops the named apps of d, and returns their marks by name.
-func (e *Engine) stopForCopy(ctx context.Context, d *Deployment, names []string) (map[string]app.StopMark, error) {
-	marks := map[string]app.StopMark{}
 	for i, step := range slices.Backward(d.Steps) {
-		if !slices.Contains(names, step.App) {
+		if !slices.Contains(users, step.App) {
 			continue
 		}
 
 		e.Progress.Info("Stopping %s", step.App)
-		stopped, err := e.Brain.SetStopped(ctx, step.App, true)
+		_, err := e.Brain.SetStopped(ctx, step.App, true)
 		if err == nil {
-			marks[step.App] = stopped.StopMark()
 			d.Steps[i].have, err = e.AwaitStopped(ctx, step.App)
 		}
 		if err != nil && !errors.Is(err, app.ErrNotFound) {
-			return nil, fmt.Errorf("stop %s: %w", step.App, err)
-		}
-	}
-	return marks, nil
-}
-
-// checkStillStopped returns an error if another command or deploy has started one of the apps since stopForCopy.
-func (e *Engine) checkStillStopped(ctx context.Context, marks map[string]app.StopMark) error {
-	for _, name := range slices.Sorted(maps.Keys(marks)) {
-		now, err := e.Brain.App(ctx, name)
-		if err == nil {
-			err = now.App.CheckStillStopped(marks[name])
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// moveCopies carries out the switches of d. The volumes have to be removed, or the project would go back to them after 'down'.
-// That comes last, so that a service that is started during the copying still finds all of its data.
-func (e *Engine) moveCopies(ctx context.Context, d *Deployment, marks map[string]app.StopMark) error {
-	failure := func(s copySwitch, err error) error {
-		return &Failure{
-			Kind: Failed, Err: fmt.Errorf("move the volume %s into %s: %w", s.stored.VolumeKey, s.to.Source, err),
-			Hint: "the volume is still there: try again, or keep using it by running 'ltc compose up -d'",
+			return fmt.Errorf("stop %s: %w", step.App, err)
 		}
 	}
 
-	var backups []string
-	for _, s := range d.files.switches {
-		backup, err := e.mirrorCopy(ctx, &d.files.uploads, s)
-		if err == nil {
-			err = e.checkStillStopped(ctx, marks)
-		}
-		if err != nil {
-			return failure(s, err)
-		}
-		backups = append(backups, backup)
+	if err := e.moveCopies(ctx, d); err != nil {
+		return err
 	}
 
-	for i, s := range d.files.switches {
-		if err := e.Brain.RemoveVolume(ctx, s.stored.ID); err != nil {
-			return failure(s, err)
-		}
-		e.Progress.Info("%s has its files now. The volume is kept as the backup %s.", s.to.Source, backups[i])
-	}
-	return nil
-}
-
-// turnIntoVolumes carries out the turns of d. The brain checks the marks once more when the services get the volumes.
-func (e *Engine) turnIntoVolumes(ctx context.Context, d *Deployment, marks map[string]app.StopMark) error {
+	var filled []app.VolumeKey
 	for _, t := range d.files.turns {
-		err := e.turnIntoVolume(ctx, t)
-		if err == nil {
-			err = e.checkStillStopped(ctx, marks)
-		}
-		if err != nil {
+		if err := e.turnIntoVolume(ctx, t); err != nil {
 			return &Failure{
 				Kind: Failed, Err: fmt.Errorf("copy %s into the volume %s: %w", t.from.Source, t.to.Source, err),
 				Hint: "the directory is unchanged: try again, or keep using it by running 'ltc compose up -d'",
 			}
 		}
+		filled = append(filled, t.key())
+	}
+	return e.checkConverting(ctx, filled)
+}
 
-		for i, step := range d.Steps {
-			if slices.Contains(t.users, step.App) {
-				d.Steps[i].ifStopped = marks[step.App]
+// checkConverting returns an error if one of the volumes' conversions has been disturbed. The brain would refuse to complete
+// that one, but perhaps only after the others.
+func (e *Engine) checkConverting(ctx context.Context, keys []app.VolumeKey) error {
+	if len(keys) == 0 {
+		return nil
+	}
+
+	all, err := e.Brain.Volumes(ctx)
+	for _, key := range keys {
+		err = cmp.Or(err, findVolume(all, key).CheckConverting())
+	}
+	return err
+}
+
+// moveCopies carries out the switches of d. The volumes have to be removed, or the project would go back to them after 'down'.
+// That comes last, so that a service that is started during the copying still finds all of its data.
+func (e *Engine) moveCopies(ctx context.Context, d *Deployment) error {
+	var backups []string
+	var mirrored []app.VolumeKey
+	for _, s := range d.files.switches {
+		backup, err := e.mirrorCopy(ctx, &d.files.uploads, s)
+		if err != nil {
+			return &Failure{
+				Kind: Failed, Err: fmt.Errorf("move the volume %s into %s: %w", s.stored.VolumeKey, s.to.Source, err),
+				Hint: "the volume is still there: try again, or keep using it by running 'ltc compose up -d'",
 			}
 		}
+		backups = append(backups, backup)
+		mirrored = append(mirrored, s.stored.VolumeKey)
+	}
+
+	if err := e.checkConverting(ctx, mirrored); err != nil {
+		return err
+	}
+	for i, s := range d.files.switches {
+		if err := e.Brain.RemoveVolume(d.inRelease(ctx), s.stored.ID); err != nil {
+			return fmt.Errorf("move the volume %s into %s: %w", s.stored.VolumeKey, s.to.Source, err)
+		}
+		e.Progress.Info("%s has its files now. The volume is kept as the backup %s.", s.to.Source, backups[i])
 	}
 	return nil
 }
@@ -285,7 +258,7 @@ func (e *Engine) endHelpers(ctx context.Context, f *Files, state *State) (err er
 	names := f.possibleHelpers(state.Volumes)
 	for _, name := range names {
 		t, err := e.Brain.Task(ctx, name)
-		if err == nil && slices.Index(t.App.Command, app.HelperProgram) == 0 {
+		if err == nil && t.App.IsHelper() {
 			e.Progress.Info("Ending the task %s, which was still copying a directory for an earlier command", name)
 			err = e.Brain.DeleteTask(ctx, name)
 		}

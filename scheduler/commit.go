@@ -30,7 +30,7 @@ func (s *Scheduler) write(c app.StoreChange) error {
 
 	c = s.withServiceDrains(c)
 	s.mu.Lock()
-	c = s.withHandovers(s.withHostPaths(c))
+	c = s.withConverting(s.withHandovers(s.withHostPaths(c)))
 	s.volumes.Prepare(c.PutVolumes)
 	s.mu.Unlock()
 

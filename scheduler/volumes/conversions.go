@@ -13,10 +13,19 @@ func (s *State) Conversions(a *app.App) app.Conversions {
 }
 
 // CheckConversions returns an app.ErrInvalid if a mounts the original of a converted directory, or would get an empty
-// volume in place of one.
+// volume in place of one. The error is app.ErrConflict if a would complete a conversion whose copy is out of date.
 func (s *State) CheckConversions(a *app.App) error {
 	for _, m := range a.Volumes {
-		if key := m.Key(a.Name, 0); app.IsConversionName(m.ComposeName) && !s.hasRecord(key) {
+		if !app.IsConversionName(m.ComposeName) {
+			continue
+		}
+
+		key := m.Key(a.Name, 0)
+		v, exists := s.findRecord(key)
+		if err := v.CheckConverting(); err != nil && v.Converting.ToVolume {
+			return err
+		}
+		if !exists {
 			return app.Invalid("%s would start without its data, because the volume %s, which was made from the %s, no longer exists: "+
 				"restore the volume, or deploy the Compose file again to use the directory", a.Name, key, m.ComposeName)
 		}
@@ -28,11 +37,11 @@ func (s *State) CheckConversions(a *app.App) error {
 	return s.Conversions(a).Check(a)
 }
 
-func (s *State) hasRecord(key app.VolumeKey) bool {
+func (s *State) findRecord(key app.VolumeKey) (app.StoredVolume, bool) {
 	for _, v := range s.records {
 		if v.Is(key) && !v.Removing {
-			return true
+			return v, true
 		}
 	}
-	return false
+	return app.StoredVolume{}, false
 }

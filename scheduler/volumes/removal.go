@@ -39,6 +39,12 @@ func (vc *Controller) RemoveVolume(ctx context.Context, id string) error {
 		return app.Conflict("volume %s is in use by %s: stop it first, or scale it down", v.VolumeKey, user)
 	}
 
+	// A deploy removes a volume because a directory has its data now. A user may remove it for any reason.
+	completesConversion := app.ReleaseKeyFromContext(ctx) != "" && !v.Converting.ToVolume
+	if err := v.CheckConverting(); err != nil && completesConversion {
+		return err
+	}
+
 	c := app.StoreChange{PutVolumes: []app.StoredVolume{v}}
 	if v.Removing && away {
 		c = app.StoreChange{DeleteVolumes: []string{id}}

@@ -91,8 +91,11 @@ func TestStartDuringAConversion(t *testing.T) {
 	h.up()
 	h.bring("cluster/shop/box:1", boxImage(t))
 	dir := h.folder("shop", map[string]string{
-		"compose.yaml": `services: {db: {image: "cluster/shop/box:1", user: root, init: true, command: sleep 1d, volumes: [./data:/data]}}`,
-		"data/log":     "",
+		"compose.yaml": `
+services:
+  db: {image: "cluster/shop/box:1", user: root, init: true, command: sleep 1d, volumes: [./data:/data]}
+  web: {image: "cluster/shop/box:1", user: root, init: true, command: sleep 2d, volumes: [./data:/data]}`,
+		"data/log": "",
 	})
 	compose := func(args ...string) []string { return append([]string{"compose", "--project-directory", dir}, args...) }
 	h.ltc(compose("up", "-d")...)
@@ -106,32 +109,43 @@ func TestStartDuringAConversion(t *testing.T) {
 		}
 	}
 
-	const afterTheCopy, atTheUpdate = "DELETE /api/v1/tasks/", "PUT /api/v1/apps/"
-	disturb := func(mode, moment string, stopsAgain bool) {
-		t.Helper()
-		out, err := h.ltcHeldAt(moment, "db.shop", func() {
-			h.ltc(compose("start")...)
-			write()
-			if stopsAgain {
-				h.ltc(compose("stop")...)
-			}
-		}, compose("up", "-d", "--directories", mode)...)
-		t.Logf("--directories %s, held at %s:\n%s", mode, moment, out)
-
-		h.ltc(compose("up", "-d")...)
+	start := func() {
+		h.ltc(compose("start", "db")...)
 		write()
-		if err == nil || !strings.Contains(out, "db.shop was started while its data was being copied") {
-			t.Fatalf("the conversion ended with %v, want an error that names the start", err)
-		}
+	}
+	startAndStop := func() {
+		start()
+		h.ltc(compose("stop")...)
+	}
+	runTask := func() {
+		written += "t"
+		h.ltc("run", "--as", "db.shop", "--rm", "--", "sh", "-c", "printf t >>/data/log")
 	}
 
-	disturb("volume", afterTheCopy, false)
-	disturb("volume", atTheUpdate, false)
-	disturb("volume", atTheUpdate, true)
+	const (
+		beforeTheCopy = "POST /api/v1/tasks"
+		afterTheCopy  = "DELETE /api/v1/tasks/"
+		atTheUpdate   = "PUT /api/v1/apps/"
+		atTheRemoval  = "DELETE /api/v1/volumes/"
+	)
+	disturb := func(mode, moment string, meanwhile func()) {
+		t.Helper()
+		out, err := h.ltcHeldAt(moment, "db.shop", meanwhile, compose("up", "-d", "--directories", mode)...)
+		if err == nil || !strings.Contains(out, "has run while its data was being copied") {
+			t.Fatalf("--directories %s, held at %s, ended with %v, want an error that names the writer:\n%s", mode, moment, err, out)
+		}
+		h.ltc(compose("up", "-d")...)
+		write()
+	}
+
+	disturb("volume", beforeTheCopy, start)
+	disturb("volume", afterTheCopy, runTask)
+	disturb("volume", atTheUpdate, startAndStop)
 	h.ltc(compose("up", "-d", "--directories", "volume")...)
 	write()
 
-	disturb("mount", afterTheCopy, true)
+	disturb("mount", afterTheCopy, runTask)
+	disturb("mount", atTheRemoval, startAndStop)
 	h.ltc(compose("up", "-d", "--directories", "mount")...)
 	write()
 	h.run("grep", "-qx", written, dir+"/data/log")
