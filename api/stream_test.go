@@ -67,8 +67,12 @@ func TestWatchSendsEachValueOnce(t *testing.T) {
 }
 
 func TestWatchCoalescesChanges(t *testing.T) {
+	const interval = 10 * time.Millisecond // the server's, for a single app
+	const slack = 20
+
 	c := newCounter()
 	b := start(t, c.fakeBackend)
+	began := time.Now()
 	err := b.user.WatchApp(contextWithin(t, time.Minute), "web", func(s app.Status) error {
 		if s.App.Revision == 0 {
 			for range 100_000 {
@@ -84,8 +88,10 @@ func TestWatchCoalescesChanges(t *testing.T) {
 	if err != io.EOF {
 		t.Errorf("got %v, want the newest value", err)
 	}
-	if n := c.looks.Load(); n > 100 {
-		t.Errorf("the brain was asked %d times for 100,000 changes", n)
+
+	looks := int(c.looks.Load())
+	if took := time.Since(began); looks > slack+int(took/interval) {
+		t.Errorf("the brain was asked %d times in %v for 100,000 changes", looks, took)
 	}
 }
 
