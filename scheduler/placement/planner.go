@@ -280,6 +280,7 @@ func (p *Planner) place(all []pendingInstance) {
 	var state *appState
 	var spec *app.App
 	p.decision.Start = slices.Grow(p.decision.Start, len(all))
+	p.capacity.reservations = slices.Grow(p.capacity.reservations, len(all))
 
 	for _, pending := range all {
 		if pending.app != state || pending.spec != spec {

@@ -135,6 +135,10 @@ func (p *Planner) keepOnCell(state *appState, inst *Instance) bool {
 
 // addMissing records that the indices from start to end-1 have no placement.
 func (p *Planner) addMissing(state *appState, start, end int) {
+	if len(p.missing)+end-start > cap(p.missing) { // append grows a large slice by only a quarter, and so copies it often
+		p.missing = slices.Grow(p.missing, 2*len(p.missing)+end-start)
+	}
+
 	for i := start; i < end; i++ {
 		state.settled = false
 		p.missing = append(p.missing, pendingInstance{app: state, spec: state.withExpectedMemory(p.targetSpec(state, i)), index: i})
