@@ -138,7 +138,7 @@ func (a *applyCmd) prepare(ctx context.Context, o apply.Options) (*apply.Deploym
 
 // plan connects to the brain, and plans the deployment of files.
 func (a *applyCmd) plan(ctx context.Context, files *apply.Files, o apply.Options) (*apply.Deployment, error) {
-	b, err := cmdutil.Client()
+	b, err := a.files.client()
 	if err != nil {
 		return nil, err
 	}

@@ -208,7 +208,7 @@ func (c *composeCmd) open(ctx context.Context, services ...string) (apply.Compos
 	if err != nil {
 		return p, nil, err
 	}
-	b, err := cmdutil.Client()
+	b, err := c.files.client()
 	e := newEngine(c.st, b, cmdutil.WaitFlags{Timeout: cmdutil.DefaultTimeout})
 	if err == nil {
 		err = e.CheckComposeTarget(ctx, p)

@@ -235,6 +235,7 @@ func (u *upCmd) prepare(cmd *cobra.Command, services []string) (*apply.Engine, *
 		o.Prune = compose.IsTrue(files.Compose.Files.Env["COMPOSE_REMOVE_ORPHANS"])
 	}
 	a := applyCmd{st: u.st, force: u.yes, rehearse: u.rehearse, out: new(cmdutil.AsJSON)} // standard output belongs to the services
+	a.files.brain = u.files.brain
 	d, err := a.plan(cmd.Context(), files, o)
 	return a.engine, d, err
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lattice/api/client"
 	"lattice/app"
 	"lattice/apply"
 	"lattice/apply/compose"
@@ -16,7 +17,18 @@ import (
 )
 
 // fileFlags select the files that describe apps.
-type fileFlags struct{ apply.Source }
+type fileFlags struct {
+	apply.Source
+	brain *client.Client // see client
+}
+
+// client returns the same client each time, so that loading the files and deploying them share a connection.
+func (f *fileFlags) client() (_ *client.Client, err error) {
+	if f.brain == nil {
+		f.brain, err = cmdutil.Client()
+	}
+	return f.brain, err
+}
 
 func (f *fileFlags) register(cmd *cobra.Command) {
 	cmd.Flags().StringArrayVarP(&f.Paths, "file", "f", nil,
@@ -58,17 +70,16 @@ func (f *fileFlags) source(st *cmdutil.Streams) apply.Source {
 
 	src.Directories = cmp.Or(src.Directories, apply.DirectoryMode(src.Env["LATTICE_DIRECTORIES"]), apply.AutoDirectories)
 	src.Written = writtenDirectories
-	src.Variables = projectVariables
+	src.Variables = f.projectVariables
 	return src
 }
 
 // projectVariables is apply.Source.Variables.
-func projectVariables(ctx context.Context, project string) (app.ProjectVariables, error) {
-	c, err := cmdutil.Client()
+func (f *fileFlags) projectVariables(ctx context.Context, project string) (app.ProjectVariables, error) {
+	c, err := f.client()
 	if err != nil {
 		return app.ProjectVariables{}, err
 	}
-	defer c.Close()
 	return c.VariableValues(ctx, project)
 }
 
