@@ -41,6 +41,7 @@ func (r *run) restoreBrain(change string) error {
 	must(r.t, r.sh("lattice restore --force --passphrase-file $LAB/passphrase $LAB/brain.backup"))
 	restored := time.Now()
 	r.releases = releases
+	r.rewound = true
 	if err := brain.RunLattice(); err != nil {
 		return violated(noRest, "%v", err)
 	}

@@ -54,7 +54,7 @@ func (r *run) editFile(string) error {
 		if err != nil || stored.ReadOnly != "" {
 			return fmt.Errorf("the file can't be edited: %v %s", err, stored.ReadOnly)
 		}
-		if !strings.Contains(stored.Files[next.fileName()], next.image()) { // a restored brain lacks the latest release
+		if r.rewound && !strings.Contains(stored.Files[next.fileName()], next.image()) {
 			return fmt.Errorf("the plan would bring back another image than %s, so the user cancels", next.image())
 		}
 

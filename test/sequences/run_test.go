@@ -35,6 +35,7 @@ type run struct {
 	formerName  string             // of the service, if it was renamed
 	protections map[string]bool    // password and allow-list, if they were set by hand
 	settings    map[string]setting // domain, memory and variable, if they were set
+	rewound     bool               // the brain has been restored from a backup, and may lack releases
 	releases    map[int]source     // by number
 	backups     []app.VolumeBackup // from the last backup
 	backedUp    ledger             // the records that those backups have at least
