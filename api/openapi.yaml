@@ -8661,6 +8661,15 @@ components:
         writer:
           description: 'an app or task that may have written to the source since; empty: none.'
           type: string
+        moved:
+          description: the volume is being removed, because the directory has its data.
+          type: boolean
+        name:
+          description: '`name` is as in DirectoryUse, such as ./data. It is empty for a directory of the host.'
+          type: string
+        project_directory:
+          description: what `name` is relative to.
+          type: string
     CopyStatus:
       description: A CopyStatus is the state of a copy of a volume.
       type: object
@@ -9358,6 +9367,9 @@ components:
           type: string
         moved_from:
           description: '`moved_from` is the `App.applied_from` of the deploy that moved a mounted file into the volume, or empty for other copies.'
+          type: string
+        former_volume:
+          description: '`former_volume` is the Source of the shared volume whose data was moved into the directory, or empty.'
           type: string
     DiskFault:
       description: A DiskFault says that a cell can't write to the disk with its volumes. The zero value means that no fault is known.

@@ -200,6 +200,11 @@ type Converting struct {
 	Path     string `json:"path"`                // the directory on the volume's cell
 	ToVolume bool   `json:"to_volume,omitempty"` // false: from the volume to the directory
 	Writer   string `json:"writer,omitempty"`    // an app or task that may have written to the source since; empty: none
+	Moved    bool   `json:"moved,omitempty"`     // the volume is being removed, because the directory has its data
+
+	// Name is as in DirectoryUse, such as ./data. It is empty for a directory of the host.
+	Name string `json:"name,omitempty"`
+	Dir  string `json:"project_directory,omitempty"` // what Name is relative to
 }
 
 // IsHelper reports whether a is the workload of a task that runs HelperProgram.
@@ -216,6 +221,13 @@ func (t *Task) Converts() (key VolumeKey, c Converting, ok bool) {
 		directory, volume = volume, directory
 	}
 	c = Converting{Path: directory.Source, ToVolume: directory.ReadOnly}
+	if directory.IsGranted() {
+		c.Name = directory.nameInProject()
+		c.Dir = directory.Grant.Dir
+	}
+	if directory.IsGranted() && volume.Subpath == SingleFileDir { // the last argument names the file
+		c.Name += "/" + t.App.Command[len(t.App.Command)-1]
+	}
 	return volume.Key(t.Name, 0), c, directory.IsHostPath() && volume.IsNamed()
 }
 

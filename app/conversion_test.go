@@ -122,3 +122,36 @@ func TestWhoDisturbsAConversion(t *testing.T) {
 		}
 	}
 }
+
+func TestMovedVolumeIsNotCreatedAgain(t *testing.T) {
+	copied := app.App{Name: "db.shop"}
+	copied.AppliedFrom = "laptop:/shop"
+	copied.Volumes = []app.Volume{{Source: "data", Shared: true, Path: "/data", CopyOf: "./data"}}
+	v := app.StoredVolume{
+		VolumeKey: copied.Volumes[0].Key(copied.Name, 0), Cell: "a", Converting: app.Converting{Name: "./data", Dir: "/shop"},
+	}
+	before := copied.DirectoryUses()
+	moved := app.RecordMove(before, "shop", v)
+
+	named := app.App{Name: "db.shop"}
+	named.Volumes = []app.Volume{{Source: "data", Shared: true, Path: "/data"}}
+	for name, c := range map[string]struct {
+		a, stored app.App
+		records   []app.DirectoryUse
+		refused   bool
+	}{
+		"before the move":           {copied, copied, before, false},
+		"after the move":            {copied, copied, moved, true},
+		"a task of the service":     {named, copied, moved, true},
+		"stopped once more":         {copied, copied, app.RecordDirectories(moved, &copied, &copied), true},
+		"without the volume":        {app.App{Name: "db.shop"}, copied, moved, false},
+		"a named volume, later":     {named, named, moved, false},
+		"copied again, later":       {copied, copied, app.RecordDirectories(moved, &app.App{}, &copied), false},
+		"a move in another project": {copied, copied, app.RecordMove(before, "other", v), false},
+	} {
+		err := app.CheckMoves(&c.a, c.records, map[string]app.App{c.stored.Name: c.stored})
+		if (err != nil) != c.refused {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}

@@ -28,6 +28,9 @@ type DirectoryUse struct {
 	// MovedFrom is the App.AppliedFrom of the deploy that moved a mounted file into the volume, or empty for other
 	// copies.
 	MovedFrom string `json:"moved_from,omitempty"`
+
+	// FormerVolume is the Source of the shared volume whose data was moved into the directory, or empty.
+	FormerVolume string `json:"former_volume,omitempty"`
 }
 
 // SingleFileDir is the directory that holds the file when a volume is a copy of a single file.
@@ -128,6 +131,52 @@ func RecordDirectories(records []DirectoryUse, before, after *App) []DirectoryUs
 	}
 
 	return result[max(0, len(result)-maxDirectoryUses):]
+}
+
+// RecordMove returns a project's records after the data of v has been moved into a directory; see Converting.Moved. The
+// services only get the directory afterwards, and that deploy may be interrupted. records is not modified.
+func RecordMove(records []DirectoryUse, project string, v StoredVolume) []DirectoryUse {
+	if v.Converting.Dir == "" { // host paths have no records
+		return records
+	}
+
+	for _, old := range slices.Backward(records) {
+		if old.IsMounted() || !v.Is(old.Mount().Key(JoinName("app", project), 0)) {
+			continue
+		}
+
+		moved := DirectoryUse{
+			Name: v.Converting.Name, File: old.File, Set: old.Set, Cell: v.Cell, Dir: v.Converting.Dir, FormerVolume: old.Volume,
+		}
+		if slices.Contains(records, moved) {
+			return records
+		}
+		return append(slices.Clone(records[max(0, len(records)+1-maxDirectoryUses):]), moved)
+	}
+	return records
+}
+
+// CheckMoves returns an ErrInvalid if the app or task a mounts a volume whose data has been moved into a directory, while one
+// of the stored apps is still waiting to get that directory. The volume would be created again, without the data. records are
+// those of a's project.
+func CheckMoves(a *App, records []DirectoryUse, stored map[string]App) error {
+	for _, r := range records {
+		key := Volume{Source: r.FormerVolume, Shared: true}.Key(a.Name, 0)
+		isFormer := func(v Volume) bool { return v.Shared && v.Key(a.Name, 0) == key }
+		if r.FormerVolume == "" || !slices.ContainsFunc(a.Volumes, isFormer) {
+			continue
+		}
+
+		isCopy := func(u DirectoryUse) bool { return u.Volume == r.FormerVolume }
+		for name, other := range stored {
+			if ProjectOf(name) == ProjectOf(a.Name) && slices.ContainsFunc(other.DirectoryUses(), isCopy) {
+				return Invalid("%s would start without its data, which has been moved from the volume %s to %s on cell %s: "+
+					"to finish the move, run 'ltc compose --project %s up -d --directories mount' in %s on that machine",
+					a.Name, key, r.HostPath(), r.Cell, key.Project, r.Dir)
+			}
+		}
+	}
+	return nil
 }
 
 // replaces reports whether the data is no longer where old says, once a service begins to use u. The record of a volume stays when

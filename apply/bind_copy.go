@@ -145,6 +145,12 @@ func (b *binder) packVolume(holder *directory) (string, error) {
 	if holder.forked || holder.withheld {
 		return b.packForFork(holder)
 	}
+	if b.mayHaveMovedFiles(holder) {
+		b.remind("%s isn't uploaded, because it may have outdated files from an unfinished move of the volume %s: "+
+			"finish that with '%s up -d --directories mount', or run 'up' in another checkout",
+			holder.name, holder.stored.VolumeKey, composeCommand(holder.project))
+		return b.packParts(holder, nil)
+	}
 
 	var files archive.Files
 	var err error

@@ -147,6 +147,11 @@ func (b *binder) packForFork(holder *directory) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	return b.packParts(holder, parts)
+}
+
+// packParts is packVolume for some parts of a directory. Without any, the volume stays as it is.
+func (b *binder) packParts(holder *directory, parts []archive.Part) (string, error) {
 	if digest, isMounted := b.currentFiles(holder); isMounted && len(parts) == 0 {
 		return digest, nil
 	}

@@ -65,7 +65,7 @@ func (b *binder) planSwitch(d, holder *directory, m mounting) error {
 
 	s.to = to
 	d.turned = isTurned(stored)
-	if stored.IsConverting() && !d.turned { // what an earlier attempt has put in the directory must not pass for edits
+	if b.mayHaveMovedFiles(d) {
 		s.from.NoCopy = true
 	} else {
 		s.from.Files, err = b.packVolume(d)
@@ -73,6 +73,35 @@ func (b *binder) planSwitch(d, holder *directory, m mounting) error {
 	b.switches = append(b.switches, s)
 	b.local.carried = append(b.local.carried, app.Data{Kind: app.DataVolume, Volume: d.key(d.volume), Path: "/"})
 	return err
+}
+
+// mayHaveMovedFiles reports whether an unfinished switch may have changed the local files of d. They must not pass for edits,
+// because the services may have changed the volume since.
+func (b *binder) mayHaveMovedFiles(d *directory) bool {
+	if d.stored.ID == "" || d.turned {
+		return false
+	}
+
+	return slices.ContainsFunc(b.state.Volumes, func(v app.VolumeStatus) bool {
+		c := v.Converting
+		isUnfinished := v.IsConverting() && !c.ToVolume && v.Replaced == nil
+		if !isUnfinished || c.Dir == "" || v.Project != d.stored.Project || !app.PathsOverlap(c.Name, d.name) {
+			return false
+		}
+		wasRenamed := b.local.cell == v.Cell && isMissing(c.Dir)
+		mayBeUpload := b.source.Repository != "" && b.source.Host == string(app.TriggerPush)
+		return d.checkout == c.Dir || wasRenamed || mayBeUpload
+	})
+}
+
+// checkMoves returns the error with which the brain would refuse one of the apps, before any data is copied for them.
+func (b *binder) checkMoves() error {
+	for _, s := range b.specs {
+		if err := app.CheckMoves(&s.App, b.records[app.ProjectOf(s.App.Name)], b.live); err != nil {
+			return fail(BadInput, err)
+		}
+	}
+	return nil
 }
 
 // checkSnapshots returns an error if mounting the named directory in place of a volume would delete snapshots, unless the user agrees.

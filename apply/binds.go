@@ -172,7 +172,7 @@ func (b *binder) place() (err error) {
 	b.finishForks()
 	b.pin()
 	b.remindOfGuests()
-	return b.validate()
+	return cmp.Or(b.checkMoves(), b.validate())
 }
 
 // inspect gathers the facts about this machine that Plan needs.

@@ -69,8 +69,12 @@ func currentContainers(s app.Status) []app.Instance {
 }
 
 // isAtRest checks that a stopped service has its containers, and no others. Until then, the brain would go back to the old
-// version if the new one failed.
+// version if the new one failed. If somebody else has started the service, there's nothing to wait for.
 func isAtRest(s app.Status, _ time.Time) (bool, error) {
+	if !s.App.Stopped {
+		return true, nil
+	}
+
 	all := currentContainers(s)
 	return !rollingOut(s.App) && len(all) == len(s.Instances) && len(all) == s.App.PlacedInstances() &&
 		!slices.ContainsFunc(all, func(in app.Instance) bool { return in.State != app.Completed }), nil

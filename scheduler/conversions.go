@@ -21,8 +21,23 @@ func (s *Scheduler) checkConversions(a *app.App) error {
 
 	before := s.apps[a.Name]
 	starts := before.DesiredInstances() == 0 && a.DesiredInstances() > 0
-	if !starts && slices.Equal(before.Volumes, a.Volumes) {
-		return nil
+	switch {
+	case starts || !slices.Equal(before.Volumes, a.Volumes):
+		return s.checkDataIsCurrent(a)
+	case a.Revision != before.Revision || a.PlacedInstances() > before.PlacedInstances(): // even stopped containers get their volumes
+		return s.checkMoves(a)
+	}
+	return nil
+}
+
+func (s *Scheduler) checkMoves(a *app.App) error {
+	return app.CheckMoves(a, s.project(app.ProjectOf(a.Name)).Directories, s.apps)
+}
+
+// checkDataIsCurrent checks the mounts of an app or task for checkConversions. The caller holds s.mu.
+func (s *Scheduler) checkDataIsCurrent(a *app.App) error {
+	if err := s.checkMoves(a); err != nil {
+		return err
 	}
 	return s.volumes.CheckConversions(a)
 }
@@ -33,7 +48,7 @@ func (s *Scheduler) checkTaskConversions(t app.Task) error {
 		return nil
 	}
 	t.App.Name = t.Name
-	return s.volumes.CheckConversions(&t.App)
+	return s.checkDataIsCurrent(&t.App)
 }
 
 // withConverting adds to c the conversions that its helper tasks begin, and the writers that it lets run on the source of a

@@ -6,26 +6,30 @@ import (
 	"lattice/app"
 )
 
-// withDirectoriesRecorded returns c with the projects whose app.Project.Directories change with its apps.
+// withDirectoriesRecorded returns c with the projects whose app.Project.Directories change with its apps and volumes.
 func (s *Scheduler) withDirectoriesRecorded(c app.StoreChange) app.StoreChange {
-	if len(c.PutApps)+len(c.DeleteApps) == 0 {
+	if len(c.PutApps)+len(c.DeleteApps)+len(c.PutVolumes) == 0 {
 		return c
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	record := func(before, after app.App) {
-		p := s.project(app.ProjectOf(after.Name))
+	change := func(project string, next func([]app.DirectoryUse) []app.DirectoryUse) {
+		p := s.project(project)
 		same := func(o app.Project) bool { return o.Name == p.Name }
 		if i := slices.IndexFunc(c.PutProjects, same); i >= 0 {
 			p = c.PutProjects[i]
 		}
 
-		records := app.RecordDirectories(p.Directories, &before, &after)
-		if !slices.Equal(records, p.Directories) {
+		if records := next(p.Directories); !slices.Equal(records, p.Directories) {
 			p.Directories = records
 			c.PutProjects = append(slices.DeleteFunc(slices.Clone(c.PutProjects), same), p)
 		}
+	}
+	record := func(before, after app.App) {
+		change(app.ProjectOf(after.Name), func(records []app.DirectoryUse) []app.DirectoryUse {
+			return app.RecordDirectories(records, &before, &after)
+		})
 	}
 
 	for _, name := range c.DeleteApps { // apps of version 0.2.0 have no records yet
@@ -33,6 +37,15 @@ func (s *Scheduler) withDirectoriesRecorded(c app.StoreChange) app.StoreChange {
 	}
 	for _, a := range c.PutApps {
 		record(s.apps[a.Name], a)
+	}
+
+	for _, v := range c.PutVolumes {
+		if !v.Converting.Moved || s.volumes.IsRemoving(v.ID) {
+			continue
+		}
+		for _, project := range []string{v.Project, app.DefaultProject} { // see app.App.DirectorySet
+			change(project, func(records []app.DirectoryUse) []app.DirectoryUse { return app.RecordMove(records, project, v) })
+		}
 	}
 	return c
 }

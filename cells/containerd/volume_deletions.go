@@ -216,5 +216,8 @@ func hasTopDirectory(open func() (io.ReadCloser, error)) (bool, error) {
 	defer from.Close()
 
 	h, err := tar.NewReader(from).Next()
+	if errors.Is(err, io.EOF) { // it has no parts
+		return false, nil
+	}
 	return err == nil && !strings.Contains(path.Clean(h.Name), "/"), err
 }

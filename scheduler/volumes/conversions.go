@@ -21,7 +21,7 @@ func (s *State) CheckConversions(a *app.App) error {
 		}
 
 		key := m.Key(a.Name, 0)
-		v, exists := s.findRecord(key)
+		v, exists := s.withKey(key, app.StoreChange{})
 		if err := v.CheckConverting(); err != nil && v.Converting.ToVolume {
 			return err
 		}
@@ -35,13 +35,4 @@ func (s *State) CheckConversions(a *app.App) error {
 		return nil
 	}
 	return s.Conversions(a).Check(a)
-}
-
-func (s *State) findRecord(key app.VolumeKey) (app.StoredVolume, bool) {
-	for _, v := range s.records {
-		if v.Is(key) && !v.Removing {
-			return v, true
-		}
-	}
-	return app.StoredVolume{}, false
 }

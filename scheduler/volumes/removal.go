@@ -40,9 +40,12 @@ func (vc *Controller) RemoveVolume(ctx context.Context, id string) error {
 	}
 
 	// A deploy removes a volume because a directory has its data now. A user may remove it for any reason.
-	completesConversion := app.ReleaseKeyFromContext(ctx) != "" && !v.Converting.ToVolume
-	if err := v.CheckConverting(); err != nil && completesConversion {
-		return err
+	completesConversion := app.ReleaseKeyFromContext(ctx) != "" && v.IsConverting() && !v.Converting.ToVolume
+	if completesConversion {
+		if err := v.CheckConverting(); err != nil {
+			return err
+		}
+		v.Converting.Moved = true
 	}
 
 	c := app.StoreChange{PutVolumes: []app.StoredVolume{v}}
@@ -109,6 +112,9 @@ func markRemoving(all []app.StoredVolume) []app.StoredVolume {
 	}
 	return all
 }
+
+// IsRemoving reports whether the removal of the volume with an ID has been stored, and its record still exists.
+func (s *State) IsRemoving(id string) bool { return s.records[id].Removing }
 
 // findSpareVolume finds a volume that a cell reports but the store doesn't know.
 func (s *State) findSpareVolume(id string) (app.StoredVolume, bool) {

@@ -137,6 +137,10 @@ func (vc *Controller) restoreChange(all []Restored) (c app.StoreChange, err erro
 
 		v, old := r.StoredVolume, vc.state.records[r.Replaces]
 		v.Backups = old.Backups // the plan may have changed during the restore
+		if old.IsConverting() {
+			old.Converting.Writer = "a restore"
+		}
+		v.Converting = old.Converting // the directory still has the files of an unfinished move
 		switch lost := vc.state.cellUnavailable(old.Cell) || vc.state.volumeState(old, false) == app.VolumeLost; {
 		case r.Replaces == "":
 		case old.Removing || old.VolumeKey != v.VolumeKey:

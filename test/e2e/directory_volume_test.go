@@ -151,6 +151,61 @@ services:
 	h.run("grep", "-qx", written, dir+"/data/log")
 }
 
+// Wherever the switch from an uploaded copy to a mount stops, the service keeps what it has written.
+func TestUnfinishedSwitchOfACopy(t *testing.T) {
+	t.Parallel()
+	h := newLab(t, "brain").host("brain")
+	h.up()
+	h.bring("cluster/shop/box:1", boxImage(t))
+	dir := h.folder("shop", map[string]string{
+		"compose.yaml": `
+services:
+  db: {image: "cluster/shop/box:1", user: root, init: true, command: sleep 1d, volumes: [./data:/data, ./app.db:/app.db]}`,
+		"data/log": "", "data/untouched": "", "app.db": "",
+	})
+	compose := func(args ...string) []string { return append([]string{"compose", "--project-directory", dir}, args...) }
+	mount := compose("up", "-d", "--directories", "mount")
+	inside := func(script, want string) {
+		t.Helper()
+		got := h.ltc("exec", "db.shop", "--", "sh", "-ec", script+"; ls /data; cat /data/log /app.db")
+		if got = strings.Join(strings.Fields(got), " "); got != want {
+			t.Fatalf("%s: got %q, want %q", script, got, want)
+		}
+	}
+
+	h.ltc(compose("up", "-d", "--directories", "copy")...)
+	inside("echo a >/data/log; echo b >/app.db; : >/data/job", "job log untouched a b")
+
+	// The directory gets these files, and then the service undoes its changes in the volumes.
+	out, err := h.ltcHeldAt("DELETE /api/v1/volumes/", "db.shop", func() {
+		h.ltc(compose("start")...)
+		inside(": >/data/log; : >/app.db; rm /data/job", "log untouched")
+	}, mount...)
+	if err == nil {
+		t.Fatalf("the disturbed switch has succeeded:\n%s", out)
+	}
+	h.ltc(compose("up", "-d")...)
+	inside("true", "log untouched")
+	h.ltc(compose("down")...)
+	h.ltc(compose("up", "-d")...)
+	inside("echo c >>/data/log; echo d >>/app.db", "log untouched c d")
+
+	// The volumes are gone, and the service doesn't have the directory yet.
+	out, err = h.ltcHeldAt("PUT /api/v1/apps/", "db.shop", func() {
+		for _, args := range [][]string{
+			compose("start"), compose("up", "-d", "--directories", "copy"), {"run", "--as", "db.shop", "--rm", "--", "true"},
+		} {
+			if code, _, stderr := h.lattice(args...); code == 0 || !strings.Contains(stderr, "to finish the move") {
+				t.Errorf("%q: exit code %d, want a refusal:\n%s", args, code, stderr)
+			}
+		}
+	}, mount...)
+	if err != nil {
+		t.Fatalf("%v:\n%s", err, out)
+	}
+	inside("true", "log untouched c d")
+}
+
 // ltcHeldAt runs ltc, holds back its first request that begins with "METHOD /path" while the app is stopped, and calls
 // meanwhile. It returns what ltc has printed, and its error.
 func (h *host) ltcHeldAt(request, name string, meanwhile func(), args ...string) (string, error) {
