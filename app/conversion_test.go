@@ -133,6 +133,21 @@ func TestMovedVolumeIsNotCreatedAgain(t *testing.T) {
 	before := copied.DirectoryUses()
 	moved := app.RecordMove(before, "shop", v)
 
+	isRemoved := func(app.VolumeKey) bool { return false }
+	isRestored := func(app.VolumeKey) bool { return true }
+	if app.CheckEarlierCopies(&copied, moved, isRemoved) == nil || app.CheckEarlierCopies(&copied, before, isRemoved) != nil {
+		t.Error("a rollback to the copy must be refused after the move, and only then")
+	}
+	if err := app.CheckMoves(&copied, moved, map[string]app.App{copied.Name: copied}, isRestored); err != nil {
+		t.Errorf("after a restore: %v", err)
+	}
+
+	started := copied
+	started.Instances = 1
+	if got := app.RecordDirectories(moved, &copied, &started); !slices.Equal(got, before) {
+		t.Errorf("after a start on the restored volume: got %+v, want %+v", got, before)
+	}
+
 	named := app.App{Name: "db.shop"}
 	named.Volumes = []app.Volume{{Source: "data", Shared: true, Path: "/data"}}
 	for name, c := range map[string]struct {
@@ -149,7 +164,7 @@ func TestMovedVolumeIsNotCreatedAgain(t *testing.T) {
 		"copied again, later":       {copied, copied, app.RecordDirectories(moved, &app.App{}, &copied), false},
 		"a move in another project": {copied, copied, app.RecordMove(before, "other", v), false},
 	} {
-		err := app.CheckMoves(&c.a, c.records, map[string]app.App{c.stored.Name: c.stored})
+		err := app.CheckMoves(&c.a, c.records, map[string]app.App{c.stored.Name: c.stored}, isRemoved)
 		if (err != nil) != c.refused {
 			t.Errorf("%s: got %v", name, err)
 		}

@@ -108,10 +108,11 @@ func RecordDirectories(records []DirectoryUse, before, after *App) []DirectoryUs
 		if !slices.Contains(has, old) {
 			i := slices.IndexFunc(has, func(u DirectoryUse) bool { return !slices.Contains(had, u) && u.replaces(old) })
 			movesFile := i >= 0 && has[i].File && old.IsMounted() && !has[i].IsMounted()
+			returnsToVolume := after.DesiredInstances() > 0 && slices.ContainsFunc(has, old.wasMovedFrom)
 			switch {
 			case movesFile:
 				old = DirectoryUse{Name: old.Name, File: true, Set: old.Set, Volume: has[i].Volume, MovedFrom: after.AppliedFrom}
-			case i >= 0:
+			case i >= 0, returnsToVolume:
 				continue
 			case old.App == after.Name:
 				old.App = ""
@@ -158,18 +159,17 @@ func RecordMove(records []DirectoryUse, project string, v StoredVolume) []Direct
 
 // CheckMoves returns an ErrInvalid if the app or task a mounts a volume whose data has been moved into a directory, while one
 // of the stored apps is still waiting to get that directory. The volume would be created again, without the data. records are
-// those of a's project.
-func CheckMoves(a *App, records []DirectoryUse, stored map[string]App) error {
+// those of a's project. A volume that exists has been restored, and may be used.
+func CheckMoves(a *App, records []DirectoryUse, stored map[string]App, exists func(VolumeKey) bool) error {
 	for _, r := range records {
 		key := Volume{Source: r.FormerVolume, Shared: true}.Key(a.Name, 0)
 		isFormer := func(v Volume) bool { return v.Shared && v.Key(a.Name, 0) == key }
-		if r.FormerVolume == "" || !slices.ContainsFunc(a.Volumes, isFormer) {
+		if r.FormerVolume == "" || !slices.ContainsFunc(a.Volumes, isFormer) || exists(key) {
 			continue
 		}
 
-		isCopy := func(u DirectoryUse) bool { return u.Volume == r.FormerVolume }
 		for name, other := range stored {
-			if ProjectOf(name) == ProjectOf(a.Name) && slices.ContainsFunc(other.DirectoryUses(), isCopy) {
+			if ProjectOf(name) == ProjectOf(a.Name) && slices.ContainsFunc(other.DirectoryUses(), r.wasMovedFrom) {
 				return Invalid("%s would start without its data, which has been moved from the volume %s to %s on cell %s: "+
 					"to finish the move, run 'ltc compose --project %s up -d --directories mount' in %s on that machine",
 					a.Name, key, r.HostPath(), r.Cell, key.Project, r.Dir)
@@ -177,6 +177,25 @@ func CheckMoves(a *App, records []DirectoryUse, stored map[string]App) error {
 		}
 	}
 	return nil
+}
+
+// CheckEarlierCopies returns an ErrInvalid if a, an earlier version of an app, would get a new copy of a directory that has been
+// mounted since. records are those of a's project.
+func CheckEarlierCopies(a *App, records []DirectoryUse, exists func(VolumeKey) bool) error {
+	for _, u := range a.DirectoryUses() {
+		i := slices.IndexFunc(records, func(r DirectoryUse) bool { return r.IsMounted() && (u.replaces(r) || r.wasMovedFrom(u)) })
+		if i >= 0 && !u.IsMounted() && !exists(u.Mount().Key(a.Name, 0)) {
+			r := records[i]
+			return Invalid("%s would start without its data, which is in %s on cell %s now: go back to a version that mounts it, "+
+				"or run 'ltc compose up -d' with the earlier file in %s on that machine", a.Name, r.HostPath(), r.Cell, r.Dir)
+		}
+	}
+	return nil
+}
+
+// wasMovedFrom reports whether the directory of u has got its data from the volume of old.
+func (u DirectoryUse) wasMovedFrom(old DirectoryUse) bool {
+	return u.FormerVolume != "" && u.FormerVolume == old.Volume
 }
 
 // replaces reports whether the data is no longer where old says, once a service begins to use u. The record of a volume stays when

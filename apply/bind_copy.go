@@ -147,8 +147,8 @@ func (b *binder) packVolume(holder *directory) (string, error) {
 	}
 	if b.mayHaveMovedFiles(holder) {
 		b.remind("%s isn't uploaded, because it may have outdated files from an unfinished move of the volume %s: "+
-			"finish that with '%s up -d --directories mount', or run 'up' in another checkout",
-			holder.name, holder.stored.VolumeKey, composeCommand(holder.project))
+			"finish that with '%s up -d --directories mount' on the machine of cell %s",
+			holder.name, holder.stored.VolumeKey, composeCommand(holder.project), holder.stored.Cell)
 		return b.packParts(holder, nil)
 	}
 

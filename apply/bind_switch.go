@@ -76,28 +76,26 @@ func (b *binder) planSwitch(d, holder *directory, m mounting) error {
 }
 
 // mayHaveMovedFiles reports whether an unfinished switch may have changed the local files of d. They must not pass for edits,
-// because the services may have changed the volume since.
+// because the services may have changed the volume since. Any checkout may be a copy of the one that was changed, except the
+// brain's own clone of a repository.
 func (b *binder) mayHaveMovedFiles(d *directory) bool {
-	if d.stored.ID == "" || d.turned {
+	isClone := b.source.Repository != "" && b.source.Host == string(app.TriggerGit)
+	if d.stored.ID == "" || d.turned || isClone {
 		return false
 	}
 
 	return slices.ContainsFunc(b.state.Volumes, func(v app.VolumeStatus) bool {
 		c := v.Converting
 		isUnfinished := v.IsConverting() && !c.ToVolume && v.Replaced == nil
-		if !isUnfinished || c.Dir == "" || v.Project != d.stored.Project || !app.PathsOverlap(c.Name, d.name) {
-			return false
-		}
-		wasRenamed := b.local.cell == v.Cell && isMissing(c.Dir)
-		mayBeUpload := b.source.Repository != "" && b.source.Host == string(app.TriggerPush)
-		return d.checkout == c.Dir || wasRenamed || mayBeUpload
+		return isUnfinished && c.Name != "" && v.Project == d.stored.Project && app.PathsOverlap(c.Name, d.name)
 	})
 }
 
 // checkMoves returns the error with which the brain would refuse one of the apps, before any data is copied for them.
 func (b *binder) checkMoves() error {
+	exists := func(key app.VolumeKey) bool { return findVolume(b.state.Volumes, key).ID != "" }
 	for _, s := range b.specs {
-		if err := app.CheckMoves(&s.App, b.records[app.ProjectOf(s.App.Name)], b.live); err != nil {
+		if err := app.CheckMoves(&s.App, b.records[app.ProjectOf(s.App.Name)], b.live, exists); err != nil {
 			return fail(BadInput, err)
 		}
 	}

@@ -55,8 +55,9 @@ func (b *binder) recallConversions() {
 			key := (&directory{project: project}).key(r.Volume)
 			id := findVolume(b.state.Volumes, key).ID
 			i := slices.IndexFunc(b.state.Volumes, func(v app.VolumeStatus) bool { return v.ID == id && v.State != app.VolumeSpare })
+			wasMovedBack := slices.ContainsFunc(b.records[project], func(o app.DirectoryUse) bool { return o.FormerVolume == r.Volume })
 			switch {
-			case i < 0 && r.App != "":
+			case i < 0 && r.App != "" && !wasMovedBack:
 				b.remind("%s may be out of date: it was turned into the volume %s, which has been removed", r.Name, key)
 			case i >= 0 && b.state.Volumes[i].ComposeName == "":
 				b.state.Volumes[i].ComposeName = r.Conversion

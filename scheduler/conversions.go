@@ -31,7 +31,7 @@ func (s *Scheduler) checkConversions(a *app.App) error {
 }
 
 func (s *Scheduler) checkMoves(a *app.App) error {
-	return app.CheckMoves(a, s.project(app.ProjectOf(a.Name)).Directories, s.apps)
+	return app.CheckMoves(a, s.project(app.ProjectOf(a.Name)).Directories, s.apps, s.volumes.HasKey)
 }
 
 // checkDataIsCurrent checks the mounts of an app or task for checkConversions. The caller holds s.mu.

@@ -28,7 +28,13 @@ func (s *Scheduler) CheckRestore(now, want app.App) error {
 	if err := checkRollbackKeepsData(now, want); err != nil {
 		return err
 	}
-	return s.checkConversions(&want)
+	if err := s.checkConversions(&want); err != nil {
+		return err
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return app.CheckEarlierCopies(&want, s.project(app.ProjectOf(want.Name)).Directories, s.volumes.HasKey)
 }
 
 // restored returns what Restore makes of an app.

@@ -36,3 +36,9 @@ func (s *State) CheckConversions(a *app.App) error {
 	}
 	return s.Conversions(a).Check(a)
 }
+
+// HasKey reports whether a volume that isn't being removed has a key.
+func (s *State) HasKey(key app.VolumeKey) bool {
+	_, exists := s.withKey(key, app.StoreChange{})
+	return exists
+}

@@ -204,6 +204,11 @@ services:
 		t.Fatalf("%v:\n%s", err, out)
 	}
 	inside("true", "log untouched c d")
+
+	h.ltc(compose("down")...)
+	if code, _, stderr := h.lattice("rollback", "--project", "shop", "1"); code == 0 || !strings.Contains(stderr, "without its data") {
+		t.Errorf("a rollback to the copy: exit code %d, want a refusal:\n%s", code, stderr)
+	}
 }
 
 // ltcHeldAt runs ltc, holds back its first request that begins with "METHOD /path" while the app is stopped, and calls
