@@ -3,6 +3,7 @@ package sequences
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -37,7 +38,10 @@ func (r *run) awaitDeploy(ctx context.Context, id string) error {
 	return err
 }
 
-// editFile changes a variable in the file of the newest release, however that was deployed.
+var scaleInFile = regexp.MustCompile(`(scale|instances): \d+`)
+
+// editFile changes a variable in the file of the newest release, however that was deployed. Like all later versions, the file
+// also gets the current number of instances.
 func (r *run) editFile(string) error {
 	all, err := r.api.Deploys(r.ctx)
 	must(r.t, err)
@@ -47,7 +51,7 @@ func (r *run) editFile(string) error {
 	}
 
 	next := r.source
-	next.variable = r.nextVariable()
+	next.variable = 2*r.nextNumber() + r.source.variable%2 // unlike nextVariable, this keeps the paths of nested mounts
 	from, to := fmt.Sprint("VARIABLE: v", r.source.variable), fmt.Sprint("VARIABLE: v", next.variable)
 	err = r.click("edit the file to have "+to, func(ctx context.Context) error {
 		stored, err := r.api.ReleaseFiles(ctx, all[newest].ID)
@@ -58,7 +62,8 @@ func (r *run) editFile(string) error {
 			return fmt.Errorf("the plan would bring back another image than %s, so the user cancels", next.image())
 		}
 
-		stored.Files[next.fileName()] = strings.ReplaceAll(stored.Files[next.fileName()], from, to)
+		edited := strings.ReplaceAll(stored.Files[next.fileName()], from, to)
+		stored.Files[next.fileName()] = scaleInFile.ReplaceAllString(edited, fmt.Sprint("$1: ", next.instances))
 		d, err := r.api.EditRelease(ctx, all[newest].ID, api.ReleaseEdit{Files: stored.Files, Prune: true})
 		if err != nil {
 			return err
