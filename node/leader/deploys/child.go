@@ -378,7 +378,8 @@ func refusalAdvice(err error) string {
 	says := func(text string) bool { return strings.Contains(err.Error(), text) }
 	switch {
 	case says("may not use the directory"):
-		return "\nTo do without that permission, first run 'ltc compose up -d --directories copy' where the project was deployed from."
+		return "\nTo do without that permission, first run 'ltc compose up -d --directories copy' where the project was deployed from. " +
+			"For a directory outside the project, use --directories volume."
 	case says("/NAME belong to the project"), says("only has access to the project"), says("and can't connect it to"):
 		return "\nNo permission lets a deploy on the brain reach outside its project. An admin can deploy these files with 'ltc apply'."
 	}
