@@ -189,8 +189,8 @@ func TestThousandWatchers(t *testing.T) {
 	looks = c.looks.Load() - looks
 	t.Logf("%d KiB a watcher; %d changes were with all after %v and %d looks", each>>10, changes, took, looks)
 
-	// On a busy machine the changes take longer, and so there are more looks: at most one in 10 ms.
-	if most := watchers * (100 + int64(took/(10*time.Millisecond))); each > 96<<10 || looks > most {
+	// On a busy machine the changes take longer, and so there are more looks.
+	if most := watchers * (100 + int64(took/(100*time.Millisecond))); each > 96<<10 || looks > most {
 		t.Error("that is too much")
 	}
 

@@ -238,6 +238,9 @@ func (v StoredVolume) IsConverting() bool {
 	return v.Converting.Path != "" && !isAdopted && !v.Removing
 }
 
+// IsMovingToDirectory reports whether v's data is being copied into a directory, or such a copy was interrupted.
+func (v StoredVolume) IsMovingToDirectory() bool { return v.IsConverting() && !v.Converting.ToVolume }
+
 // SourceIsWrittenBy reports whether the app or task a can write to what v's conversion copies. Other projects don't count for a
 // directory, because they may have the same path on another machine.
 func (v StoredVolume) SourceIsWrittenBy(a *App) bool {

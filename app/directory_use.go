@@ -108,7 +108,7 @@ func RecordDirectories(records []DirectoryUse, before, after *App) []DirectoryUs
 		if !slices.Contains(has, old) {
 			i := slices.IndexFunc(has, func(u DirectoryUse) bool { return !slices.Contains(had, u) && u.replaces(old) })
 			movesFile := i >= 0 && has[i].File && old.IsMounted() && !has[i].IsMounted()
-			returnsToVolume := after.DesiredInstances() > 0 && slices.ContainsFunc(has, old.wasMovedFrom)
+			returnsToVolume := after.DesiredInstances() > 0 && slices.ContainsFunc(has, old.WasMovedFrom)
 			switch {
 			case movesFile:
 				old = DirectoryUse{Name: old.Name, File: true, Set: old.Set, Volume: has[i].Volume, MovedFrom: after.AppliedFrom}
@@ -159,7 +159,7 @@ func RecordMove(records []DirectoryUse, project string, v StoredVolume) []Direct
 
 // CheckMoves returns an ErrInvalid if the app or task a mounts a volume whose data has been moved into a directory, while one
 // of the stored apps is still waiting to get that directory. The volume would be created again, without the data. records are
-// those of a's project. A volume that exists has been restored, and may be used.
+// the project's. A volume that exists has been restored, and may be used.
 func CheckMoves(a *App, records []DirectoryUse, stored map[string]App, exists func(VolumeKey) bool) error {
 	for _, r := range records {
 		key := Volume{Source: r.FormerVolume, Shared: true}.Key(a.Name, 0)
@@ -169,7 +169,7 @@ func CheckMoves(a *App, records []DirectoryUse, stored map[string]App, exists fu
 		}
 
 		for name, other := range stored {
-			if ProjectOf(name) == ProjectOf(a.Name) && slices.ContainsFunc(other.DirectoryUses(), r.wasMovedFrom) {
+			if ProjectOf(name) == ProjectOf(a.Name) && slices.ContainsFunc(other.DirectoryUses(), r.WasMovedFrom) {
 				return Invalid("%s would start without its data, which has been moved from the volume %s to %s on cell %s: "+
 					"to finish the move, run 'ltc compose --project %s up -d --directories mount' in %s on that machine",
 					a.Name, key, r.HostPath(), r.Cell, key.Project, r.Dir)
@@ -180,10 +180,10 @@ func CheckMoves(a *App, records []DirectoryUse, stored map[string]App, exists fu
 }
 
 // CheckEarlierCopies returns an ErrInvalid if a, an earlier version of an app, would get a new copy of a directory that has been
-// mounted since. records are those of a's project.
+// mounted since. records are the project's.
 func CheckEarlierCopies(a *App, records []DirectoryUse, exists func(VolumeKey) bool) error {
 	for _, u := range a.DirectoryUses() {
-		i := slices.IndexFunc(records, func(r DirectoryUse) bool { return r.IsMounted() && (u.replaces(r) || r.wasMovedFrom(u)) })
+		i := slices.IndexFunc(records, func(r DirectoryUse) bool { return r.IsMounted() && (u.replaces(r) || r.WasMovedFrom(u)) })
 		if i >= 0 && !u.IsMounted() && !exists(u.Mount().Key(a.Name, 0)) {
 			r := records[i]
 			return Invalid("%s would start without its data, which is in %s on cell %s now: go back to a version that mounts it, "+
@@ -193,8 +193,8 @@ func CheckEarlierCopies(a *App, records []DirectoryUse, exists func(VolumeKey) b
 	return nil
 }
 
-// wasMovedFrom reports whether the directory of u has got its data from the volume of old.
-func (u DirectoryUse) wasMovedFrom(old DirectoryUse) bool {
+// WasMovedFrom reports whether u's directory has got its data from old's volume.
+func (u DirectoryUse) WasMovedFrom(old DirectoryUse) bool {
 	return u.FormerVolume != "" && u.FormerVolume == old.Volume
 }
 

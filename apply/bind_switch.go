@@ -86,7 +86,7 @@ func (b *binder) mayHaveMovedFiles(d *directory) bool {
 
 	return slices.ContainsFunc(b.state.Volumes, func(v app.VolumeStatus) bool {
 		c := v.Converting
-		isUnfinished := v.IsConverting() && !c.ToVolume && v.Replaced == nil
+		isUnfinished := v.IsMovingToDirectory() && v.Replaced == nil
 		return isUnfinished && c.Name != "" && v.Project == d.stored.Project && app.PathsOverlap(c.Name, d.name)
 	})
 }

@@ -55,7 +55,7 @@ func (b *binder) recallConversions() {
 			key := (&directory{project: project}).key(r.Volume)
 			id := findVolume(b.state.Volumes, key).ID
 			i := slices.IndexFunc(b.state.Volumes, func(v app.VolumeStatus) bool { return v.ID == id && v.State != app.VolumeSpare })
-			wasMovedBack := slices.ContainsFunc(b.records[project], func(o app.DirectoryUse) bool { return o.FormerVolume == r.Volume })
+			wasMovedBack := slices.ContainsFunc(b.records[project], func(o app.DirectoryUse) bool { return o.WasMovedFrom(r) })
 			switch {
 			case i < 0 && r.App != "" && !wasMovedBack:
 				b.remind("%s may be out of date: it was turned into the volume %s, which has been removed", r.Name, key)

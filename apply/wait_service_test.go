@@ -62,3 +62,22 @@ func TestWaitEndsOnceTheRolloutIsDone(t *testing.T) {
 		}
 	}
 }
+
+func TestWaitForAStoppedService(t *testing.T) {
+	for name, c := range map[string]struct {
+		stopped bool
+		state   app.State
+		done    bool
+	}{
+		"is still running":             {stopped: true, state: app.Running},
+		"was started by somebody else": {state: app.Running, done: true},
+	} {
+		now := app.Status{App: app.App{Name: "web.shop"}, Instances: []app.Instance{{State: c.state}}}
+		now.App.Instances = 1
+		now.App.Stopped = c.stopped
+
+		if done, err := isAtRest(now, time.Now()); done != c.done || err != nil {
+			t.Errorf("%s: got done %v and error %v, want done %v", name, done, err, c.done)
+		}
+	}
+}

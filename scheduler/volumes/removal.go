@@ -40,7 +40,7 @@ func (vc *Controller) RemoveVolume(ctx context.Context, id string) error {
 	}
 
 	// A deploy removes a volume because a directory has its data now. A user may remove it for any reason.
-	completesConversion := app.ReleaseKeyFromContext(ctx) != "" && v.IsConverting() && !v.Converting.ToVolume
+	completesConversion := app.ReleaseKeyFromContext(ctx) != "" && v.IsMovingToDirectory()
 	if completesConversion {
 		if err := v.CheckConverting(); err != nil {
 			return err

@@ -140,7 +140,10 @@ func (vc *Controller) restoreChange(all []Restored) (c app.StoreChange, err erro
 		if old.IsConverting() {
 			old.Converting.Writer = "a restore"
 		}
-		v.Converting = old.Converting // the directory still has the files of an unfinished move
+		if old.IsMovingToDirectory() { // the directory still has the files of that move
+			v.Converting = old.Converting
+		}
+
 		switch lost := vc.state.cellUnavailable(old.Cell) || vc.state.volumeState(old, false) == app.VolumeLost; {
 		case r.Replaces == "":
 		case old.Removing || old.VolumeKey != v.VolumeKey:
