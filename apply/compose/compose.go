@@ -21,6 +21,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/dotenv"
 	"github.com/compose-spec/compose-go/v2/interpolation"
 	"github.com/compose-spec/compose-go/v2/loader"
+	"github.com/compose-spec/compose-go/v2/schema"
 	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/sirupsen/logrus"
@@ -190,6 +191,12 @@ func load(ctx context.Context, vars *resolver, files []File, services []string, 
 	out.Unsupported = joinMessages(out.unsupported)
 	slices.Sort(out.Unsupported)
 	return out, envErr, nil
+}
+
+// CompileSchema prepares the specification's schema, which takes most of the time of a process's first load. Calling it is
+// optional, and safe during a load.
+func CompileSchema() {
+	_ = schema.Validate(nil) // the library keeps what it has compiled
 }
 
 // configDetails checks files, and returns the loader's input.

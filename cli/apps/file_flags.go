@@ -99,6 +99,8 @@ func writtenDirectories() []string {
 
 // load reads the files, and prints notes about what works differently here.
 func (f *fileFlags) load(ctx context.Context, st *cmdutil.Streams) (files *apply.Files, err error) {
+	go compose.CompileSchema() // while the brain is asked for the project's variables
+
 	src := f.source(st)
 	if src.Host, err = os.Hostname(); err != nil {
 		return nil, cmdutil.Fail(cmdutil.ExitFile, err)
