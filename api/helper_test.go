@@ -384,3 +384,9 @@ func discard() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
 // nullLog is for servers that a test makes fail.
 func nullLog() *log.Logger { return slog.NewLogLogger(slog.DiscardHandler, slog.LevelError) }
+
+func (b *fakeBackend) StatusIn(_ []app.Instance, name string) (app.Status, error) {
+	status, err := b.Status(name)
+	status.Instances = slices.Clone(status.Instances)
+	return status, err
+}

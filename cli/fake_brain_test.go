@@ -481,3 +481,9 @@ func (b *fakeBrain) DesiredState(string) (wire.CellDesiredState, error) {
 func (b *fakeBrain) Report(wire.CellReport) error { return nil }
 
 func (b *fakeBrain) Problems() []app.Problem { return nil }
+
+func (b *fakeBrain) StatusIn(_ []app.Instance, name string) (app.Status, error) {
+	status, err := b.Status(name)
+	status.Instances = slices.Clone(status.Instances)
+	return status, err
+}

@@ -13,11 +13,14 @@ import (
 
 // Status returns an app with its instances. A removed app is still returned, with only the name set, until the last
 // instance has stopped; then the error is app.ErrNotFound.
-func (s *Scheduler) Status(name string) (app.Status, error) {
+func (s *Scheduler) Status(name string) (app.Status, error) { return s.StatusIn(nil, name) }
+
+// StatusIn is Status, with the instances in the memory of buffer if they fit. The caller owns that slice either way.
+func (s *Scheduler) StatusIn(buffer []app.Instance, name string) (app.Status, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	a, known := s.apps[name]
-	st := s.status(a, name)
+	st := s.statusIn(buffer, a, name)
 	if !known && len(st.Instances) == 0 {
 		return app.Status{}, fmt.Errorf("app %q %w", name, app.ErrNotFound)
 	}
@@ -52,8 +55,10 @@ func (s *Scheduler) StatusesOf(names []string) (sts []app.Status, missing []stri
 }
 
 // status returns the status of an app. The caller holds s.mu.
-func (s *Scheduler) status(a app.App, name string) app.Status {
-	all := s.instances(name)
+func (s *Scheduler) status(a app.App, name string) app.Status { return s.statusIn(nil, a, name) }
+
+func (s *Scheduler) statusIn(buffer []app.Instance, a app.App, name string) app.Status {
+	all := s.instancesIn(buffer, name)
 	return app.Status{
 		App: a, Instances: all, Awaited: isAwaited(a, all), PortsClosed: a.ClosesPorts(all),
 		HostPaths: s.hostPaths[app.ProjectOf(name)].MountedBy(&a), ForkOf: s.forkParent(name), ForkAuth: s.forkAuth(name),
@@ -94,11 +99,15 @@ func (s *Scheduler) CellsWithoutReport() []string {
 // instances returns the instances of an app by index, whether reported, placed but not reported yet, or unplaceable.
 // The result is never nil. The caller holds s.mu.
 func (s *Scheduler) instances(name string) []app.Instance {
-	return s.instancesIn([]app.Instance{}, name)
+	return s.instancesIn(nil, name)
 }
 
 // instancesIn is instances, in the memory of buffer if they fit.
 func (s *Scheduler) instancesIn(buffer []app.Instance, name string) []app.Instance {
+	if buffer == nil {
+		buffer = []app.Instance{}
+	}
+
 	placed := s.index.placementsByApp[name]
 	all := slices.Grow(buffer[:0], max(len(placed), s.apps[name].DesiredInstances()))
 	for key, reported := range s.index.reportedByApp[name] {

@@ -28,6 +28,8 @@ type Apps interface {
 	// by name.
 	Status(name string) (app.Status, error)
 	Statuses() []app.Status
+	// StatusIn is Status, with the instances in the memory of buffer if they fit. The caller owns that slice either way.
+	StatusIn(buffer []app.Instance, name string) (app.Status, error)
 	// StatusesOf returns the apps with the given names, and the names that match no app.
 	StatusesOf(names []string) (found []app.Status, missing []string)
 
@@ -128,8 +130,22 @@ func (s *server) listApps(*gin.Context) ([]app.Status, error) {
 	return s.cfg.Apps.Statuses(), nil
 }
 
-func (s *server) showApp(c *gin.Context) (app.Status, error) {
-	return s.cfg.Apps.Status(c.Param("name"))
+// showApp reuses the memory for the instances. They would be most of a request's garbage, which is costly to collect in a large cluster.
+func (s *server) showApp(c *gin.Context, _ api.None) {
+	name := c.Param("name")
+	get := func() (any, error) { return s.cfg.Apps.Status(name) }
+
+	if !boolQuery(c, "watch") { // a watcher would keep its buffer for hours
+		buffer := getInstanceBuffer()
+		defer putInstanceBuffer(buffer)
+
+		get = func() (any, error) {
+			status, err := s.cfg.Apps.StatusIn(*buffer, name)
+			*buffer = status.Instances
+			return status, err
+		}
+	}
+	s.respondOrWatch(c, api.GetApp.Status, get, []changes.Kind{changes.App, changes.Usage})
 }
 
 func (s *server) scaleApp(c *gin.Context, r api.ScaleRequest) (app.App, error) {

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"net/http"
-	"sync"
 	"time"
 
 	"github.com/gin-gonic/gin"
@@ -100,18 +99,14 @@ func (s *server) watchDesiredState(c *gin.Context) {
 	})
 }
 
-// instanceBuffers has slices of zero values to decode reports into.
-var instanceBuffers = sync.Pool{New: func() any { return new([]app.Instance) }}
-
 func (s *server) acceptReport(c *gin.Context) {
 	var r wire.CellReport
 	if c.Request.Method == http.MethodPost { // else there are no instances
-		reused := instanceBuffers.Get().(*[]app.Instance)
+		reused := getInstanceBuffer()
 		r.Instances = *reused
 		defer func() {
-			clear(r.Instances[:cap(r.Instances)])
-			*reused = r.Instances[:0]
-			instanceBuffers.Put(reused)
+			*reused = r.Instances
+			putInstanceBuffer(reused)
 		}()
 	}
 

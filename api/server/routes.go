@@ -20,7 +20,7 @@ func (s *server) routes() []route {
 		inOut(api.CreateApp, s.createApp),
 		inOut(api.DryRunCreateApp, s.dryRunCreateApp),
 		watchable(api.ListApps, s.listApps, changes.App, changes.Usage),
-		watchable(api.GetApp, s.showApp, changes.App, changes.Usage),
+		withInput(api.GetApp, (*server).showApp),
 		inOut(api.UpdateApp, s.updateApp),
 		inOut(api.DryRunUpdateApp, s.dryRunUpdateApp),
 		inOut(api.ScaleApp, s.scaleApp),

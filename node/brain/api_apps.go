@@ -18,8 +18,10 @@ type appsAPI struct {
 	l *leader
 }
 
-func (s appsAPI) Status(name string) (app.Status, error) {
-	st, err := s.Scheduler.Status(name)
+func (s appsAPI) Status(name string) (app.Status, error) { return s.StatusIn(nil, name) }
+
+func (s appsAPI) StatusIn(buffer []app.Instance, name string) (app.Status, error) {
+	st, err := s.Scheduler.StatusIn(buffer, name)
 	if err != nil {
 		return st, err
 	}
