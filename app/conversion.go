@@ -207,6 +207,9 @@ type Converting struct {
 	Dir  string `json:"project_directory,omitempty"` // what Name is relative to
 }
 
+// WrittenByRestore is the Converting.Writer of a volume that was restored during its conversion.
+const WrittenByRestore = "a restore"
+
 // IsHelper reports whether a is the workload of a task that runs HelperProgram.
 func (a *App) IsHelper() bool { return slices.Index(a.Command, HelperProgram) == 0 }
 

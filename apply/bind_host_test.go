@@ -77,3 +77,32 @@ func TestAConversionNeedsRoom(t *testing.T) {
 		t.Error("want 100 MiB to be enough for 80, but not for 99")
 	}
 }
+
+func TestAConversionKeepsARestoredLeftover(t *testing.T) {
+	place := func(volumes ...app.VolumeStatus) ([]directoryTurn, error) {
+		b := loadBinds(t, VolumeDirectories, "services: {db: {image: box, volumes: [/s/a:/a]}}")
+		b.choose = func(directoryTurn) (bool, error) { return true, nil }
+		a := b.specs[0].App
+		b.state.Apps = []app.Status{{App: a, HostPaths: app.HostPaths{}.Record(&a, 0, app.Cell{ID: "a"}, false)}}
+		b.state.Volumes = volumes
+		err := b.place()
+		return b.turns, err
+	}
+
+	first, err := place()
+	if err != nil || len(first) != 1 {
+		t.Fatalf("got %+v and error %v, want one conversion", first, err)
+	}
+
+	var leftover app.VolumeStatus
+	leftover.StoredVolume = app.StoredVolume{ID: "left", VolumeKey: first[0].key(), ComposeName: first[0].to.ComposeName}
+	leftover.Converting = app.Converting{Path: "/s/a", ToVolume: true}
+	if turns, err := place(leftover); err != nil || len(turns) != 1 || turns[0].leftover.ID != "left" {
+		t.Errorf("got %+v and error %v, want the partial copy to be replaced", turns, err)
+	}
+
+	leftover.Converting.Writer = app.WrittenByRestore
+	if turns, err := place(leftover); !strings.Contains(fmt.Sprint(err), "was restored") || len(turns) > 0 {
+		t.Errorf("got %+v and error %v, want a refusal", turns, err)
+	}
+}

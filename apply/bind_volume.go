@@ -158,6 +158,11 @@ func (b *binder) offerTurn(t directoryTurn) (chosen bool, err error) {
 	t.to.Shared = true
 	t.to.NoCopy = true
 	t.leftover = findVolume(b.state.Volumes, t.key())
+	if t.leftover.Converting.Writer == app.WrittenByRestore {
+		return false, fail(BadInput, fmt.Errorf("can't turn %s into a volume, because that would replace the data that was restored to %s: "+
+			"if you no longer need it, run 'ltc volume remove %[2]s'", t.name, t.leftover.VolumeKey))
+	}
+
 	for _, name := range slices.Sorted(maps.Keys(b.live)) {
 		a := b.live[name]
 		isConcerned := a.HasGrants() || app.ProjectOf(name) == t.project

@@ -138,10 +138,8 @@ func (vc *Controller) restoreChange(all []Restored) (c app.StoreChange, err erro
 		v, old := r.StoredVolume, vc.state.records[r.Replaces]
 		v.Backups = old.Backups // the plan may have changed during the restore
 		if old.IsConverting() {
-			old.Converting.Writer = "a restore"
-		}
-		if old.IsMovingToDirectory() { // the directory still has the files of that move
-			v.Converting = old.Converting
+			old.Converting.Writer = app.WrittenByRestore
+			v.Converting = old.Converting // in either direction, the volume and the directory differ now
 		}
 
 		switch lost := vc.state.cellUnavailable(old.Cell) || vc.state.volumeState(old, false) == app.VolumeLost; {

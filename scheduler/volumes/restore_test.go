@@ -8,14 +8,17 @@ import (
 	"lattice/scheduler/volumes"
 )
 
-func TestRestoreOnlyInheritsAMoveToADirectory(t *testing.T) {
+func TestRestoreDisturbsAConversion(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ old, want app.Converting }{
 		"no conversion": {},
-		"to the volume": {old: app.Converting{Path: "/srv/db", ToVolume: true}},
+		"to the volume": {
+			old:  app.Converting{Path: "/srv/db", ToVolume: true},
+			want: app.Converting{Path: "/srv/db", ToVolume: true, Writer: app.WrittenByRestore},
+		},
 		"to the directory": {
 			old:  app.Converting{Path: "/srv/db"},
-			want: app.Converting{Path: "/srv/db", Writer: "a restore"},
+			want: app.Converting{Path: "/srv/db", Writer: app.WrittenByRestore},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
