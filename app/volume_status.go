@@ -63,10 +63,14 @@ func (v StoredVolume) SetAside(now time.Time) StoredVolume {
 	v.Replaced = &ReplacedVolume{Volume: v.VolumeKey, At: now.UTC()}
 	v.ComposeName = "" // or other projects would find it as an external volume
 	v.Backups = nil
+	if v.IsConverting() {
+		v.Converting.Writer = WrittenByRestore // nobody records the directory's writers for it from now on
+	}
 	return v.Detached()
 }
 
-// InPlaceOf returns v with the names and the backup plan of old, the volume that v replaces.
+// InPlaceOf returns v with the names and the backup plan of old, the volume that v replaces. An unfinished conversion of old
+// passes to v and can't be completed any more, because the volume and the directory differ now.
 func (v StoredVolume) InPlaceOf(old StoredVolume) StoredVolume {
 	v.VolumeKey = old.VolumeKey
 	v.Before = old.Before
@@ -74,6 +78,10 @@ func (v StoredVolume) InPlaceOf(old StoredVolume) StoredVolume {
 	v.Directory = v.Directory || old.Directory
 	v.Backups = old.Backups
 	v.Replaced = nil
+	if old.IsConverting() {
+		v.Converting = old.Converting
+		v.Converting.Writer = WrittenByRestore
+	}
 	return v
 }
 

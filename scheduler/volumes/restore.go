@@ -136,10 +136,9 @@ func (vc *Controller) restoreChange(all []Restored) (c app.StoreChange, err erro
 		}
 
 		v, old := r.StoredVolume, vc.state.records[r.Replaces]
-		v.Backups = old.Backups // the plan may have changed during the restore
-		if old.IsConverting() {
-			old.Converting.Writer = app.WrittenByRestore
-			v.Converting = old.Converting // in either direction, the volume and the directory differ now
+		v.Backups = nil
+		if old.VolumeKey == v.VolumeKey {
+			v = v.InPlaceOf(old) // it may have changed during the restore
 		}
 
 		switch lost := vc.state.cellUnavailable(old.Cell) || vc.state.volumeState(old, false) == app.VolumeLost; {

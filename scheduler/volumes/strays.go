@@ -99,8 +99,7 @@ func (s *State) succeed(step *Step, old app.StoredVolume, cell string, found app
 			next.Epoch = found.Image.Epoch
 		}
 	} else if old.ID != "" { // a restore was undone
-		next.Backups = old.Backups
-		next.ComposeName = old.ComposeName
+		next = next.InPlaceOf(old)
 	} else if old.IsShared() && !next.IsShared() {
 		next.Before = next.VolumeKey
 	}
