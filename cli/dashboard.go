@@ -23,6 +23,7 @@ import (
 	"lattice/api"
 	"lattice/api/client"
 	"lattice/cli/cmdutil"
+	"lattice/internal/proxybody"
 )
 
 func newDashboard(st *cmdutil.Streams) *cobra.Command {
@@ -201,6 +202,7 @@ func loopbackProxy(address, own string, transport http.RoundTripper) (http.Handl
 		ErrorLog:      log.New(io.Discard, "", 0),
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.SetURL(target)
+			proxybody.Limit(r.Out)
 			r.Out.Host = own // the brain compares it with the Origin
 			aliases.authorize(r.Out.Header)
 			if r.In.Method == http.MethodPost {

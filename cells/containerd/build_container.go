@@ -19,6 +19,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/internal/proxybody"
 	"lattice/internal/safefs"
 )
 
@@ -174,6 +175,7 @@ func (r *Runtime) registryProxy(log *slog.Logger) http.Handler {
 		Transport: via,
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.SetURL(base)
+			proxybody.Limit(p.Out)
 			p.SetXForwarded() // otherwise responses would contain a host name that the build can't reach
 			p.Out.Header.Set(app.BuildHeader, "1")
 		},

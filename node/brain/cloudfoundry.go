@@ -11,6 +11,7 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/cloudfoundry"
+	"lattice/internal/proxybody"
 	"lattice/node/replica/peer"
 )
 
@@ -58,6 +59,7 @@ func (b *brain) serveReceptor(w http.ResponseWriter, r *http.Request, https bool
 		Transport: b.peers.Client.Transport, FlushInterval: -1, ErrorLog: slog.NewLogLogger(b.log.Handler(), slog.LevelDebug),
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.Out.URL = &url.URL{Scheme: "https", Host: to.API, Path: receptorPath}
+			proxybody.Limit(p.Out)
 			p.Out.Header.Set(receptorTarget, r.URL.RequestURI())
 			p.Out.Header.Set(receptorClient, r.RemoteAddr)
 			p.Out.Header.Set(receptorSecure, strconv.FormatBool(https || cloudfoundry.IsLocal(r)))

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
-	"net/http/httputil"
-	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -33,7 +31,7 @@ func (h *host) serveS3() string {
 		h.t.Fatal(err)
 	}
 
-	server := &http.Server{Handler: httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: address})}
+	server := &http.Server{Handler: proxyTo("http", address)}
 	h.t.Cleanup(func() { server.Close() })
 	go server.Serve(ln)
 	return address

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
-	"net/url"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -18,6 +17,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/internal/proxybody"
 )
 
 // A mounted directory becomes a volume with all that is in it, stays one, and can be mounted again.
@@ -146,6 +146,20 @@ services:
 
 	disturb("mount", afterTheCopy, runTask)
 	disturb("mount", atTheRemoval, startAndStop)
+
+	// The directory gets the backup's data, and then the volume gets its newer data back.
+	h.ltc("volume", "backups", "passphrase", "--save-to", filepath.Join(t.TempDir(), "passphrase"))
+	h.ltc("volume", "backup", "db.shop")
+	write()
+	h.ltc("volume", "restore", "--force", "db.shop", "latest")
+	disturb("mount", afterTheCopy, func() {
+		for _, v := range h.volumes() {
+			if v.IsSetAside() {
+				h.ltc("volume", "restore", "--force", "--undo", v.ID)
+			}
+		}
+	})
+
 	h.ltc(compose("up", "-d", "--directories", "mount")...)
 	write()
 	h.run("grep", "-qx", written, dir+"/data/log")
@@ -215,7 +229,7 @@ services:
 // meanwhile. It returns what ltc has printed, and its error.
 func (h *host) ltcHeldAt(request, name string, meanwhile func(), args ...string) (string, error) {
 	h.t.Helper()
-	brain := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "https", Host: h.addr + ":7443"})
+	brain := proxyTo("https", h.addr+":7443")
 	brain.Transport = &http.Transport{DisableKeepAlives: true, DialContext: h.dial, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
 	arrived := make(chan chan struct{})
 	proxy := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -262,6 +276,16 @@ func (h *host) ltcHeldAt(request, name string, meanwhile func(), args ...string)
 			close(released)
 		}
 	}
+}
+
+// proxyTo returns a reverse proxy for the server at address. It keeps the Host header.
+func proxyTo(scheme, address string) *httputil.ReverseProxy {
+	return &httputil.ReverseProxy{Rewrite: func(p *httputil.ProxyRequest) {
+		p.Out.URL.Scheme = scheme
+		p.Out.URL.Host = address
+		p.SetXForwarded()
+		proxybody.Limit(p.Out)
+	}}
 }
 
 // selfSignedForAPI returns a certificate with the name that ltc expects of a brain.
