@@ -133,17 +133,22 @@ func (s *server) listApps(*gin.Context) ([]app.Status, error) {
 // showApp reuses the memory for the instances. They would be most of a request's garbage, which is costly to collect in a large cluster.
 func (s *server) showApp(c *gin.Context, _ api.None) {
 	name := c.Param("name")
-	get := func() (any, error) { return s.cfg.Apps.Status(name) }
+	read := s.cfg.Apps.Status
 
 	if !boolQuery(c, "watch") { // a watcher would keep its buffer for hours
 		buffer := getInstanceBuffer()
 		defer putInstanceBuffer(buffer)
 
-		get = func() (any, error) {
+		read = func(name string) (app.Status, error) {
 			status, err := s.cfg.Apps.StatusIn(*buffer, name)
 			*buffer = status.Instances
 			return status, err
 		}
+	}
+
+	get := func() (any, error) {
+		status, err := read(name)
+		return visible(c, api.GetApp, status), err
 	}
 	s.respondOrWatch(c, api.GetApp.Status, get, []changes.Kind{changes.App, changes.Usage})
 }

@@ -193,8 +193,8 @@ func load(ctx context.Context, vars *resolver, files []File, services []string, 
 	return out, envErr, nil
 }
 
-// CompileSchema prepares the specification's schema, which takes most of the time of a process's first load. Calling it is
-// optional, and safe during a load.
+// CompileSchema prepares the specification's schema, as a process's first load otherwise does. Calling it is optional, and
+// safe during a load.
 func CompileSchema() {
 	_ = schema.Validate(nil) // the library keeps what it has compiled
 }
