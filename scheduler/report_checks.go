@@ -128,11 +128,15 @@ func (s *Scheduler) warnOfObjections(cell string, objections cellreport.Objectio
 
 // problem returns the objections to the reports of a cell, if they have lasted.
 func (c *reportChecks) problem(cell string) (p app.Problem, lasts bool) {
+	if len(c.objections) == 0 {
+		return p, false
+	}
+
 	p = app.Problem{
 		What: "sends reports that contradict the brain's records", Error: strings.Join(c.objections, "; "), Since: c.since, Cell: cell,
 		Advice: "look at that machine; if somebody else may control it, run 'ltc cell remove " + cell + "'",
 	}
-	return p, len(c.objections) > 0 && time.Since(c.since) >= objectionTime
+	return p, time.Since(c.since) >= objectionTime
 }
 
 // givenTo returns the facts that a cell's reports are compared with. The caller holds s.mu while using the result.

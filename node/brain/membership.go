@@ -58,6 +58,7 @@ func (l *leader) cells() ([]app.Cell, <-chan struct{}) {
 // wait for such a cell forever. A cell that gossips but misses three reports is left out as dead.
 func (l *leader) cellsForPlans() (all []app.Cell, changed <-chan struct{}) {
 	cells, changed := l.cells()
+	all = cells[:0]
 	for _, c := range cells {
 		switch since, doubted := l.inDoubt.Load(c.ID); {
 		case !doubted:

@@ -104,6 +104,10 @@ func isInvalidPort(p app.PortMapping) bool {
 
 // checkStrays keeps the assignments that could be stored if an admin adopts them.
 func (o *Objections) checkStrays(r *wire.CellReport) []wire.Assignment {
+	if len(r.Strays) == 0 {
+		return r.Strays // an Assignment is so large that DeleteFunc's frame would grow the stack for every report
+	}
+
 	return slices.DeleteFunc(slices.Clone(r.Strays), func(as wire.Assignment) bool {
 		_, err := json.Marshal(as)
 		if err == nil && as.Task == nil {

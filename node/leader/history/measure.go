@@ -122,7 +122,9 @@ func requestsSince(now, before map[string]map[string]router.Totals) map[string]r
 			continue
 		}
 		for of, t := range apps {
-			all[of] = all[of].Add(t.Since(was[of]))
+			if t != was[of] {
+				all[of] = all[of].Add(t.Since(was[of]))
+			}
 		}
 	}
 	return all
