@@ -179,11 +179,16 @@ func (b *browser) followLog(brain *host) {
 	b.see("seen-by-the-browser")
 	b.fill("input[aria-label='Filter lines']", "no line has this")
 	b.see("0 lines")
+
+	// A scroll event can arrive after the user has left the log.
+	eval[bool](b, "!!(window.formerLog = document.querySelector('.logview > div'))")
+	b.click("Overview")
+	b.until("the log is gone", "!formerLog.isConnected")
+	eval[bool](b, "formerLog.dispatchEvent(new Event('scroll'))")
 }
 
 func (b *browser) scaleAndKill(c2 *proc) {
 	b.t.Helper()
-	b.click("Overview")
 	b.click("Scale")
 	b.fill("dialog input[type=number]", "4")
 	b.see("3 new instances will start")

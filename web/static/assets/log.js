@@ -234,8 +234,8 @@ export function Log({ path, name, apps }) {
   useEffect(() => {
     if (hold.bottom && chosen < 0) box.current.scrollTop = box.current.scrollHeight;
   });
-  const scrolled = () => {
-    const b = box.current;
+  // A scroll event comes with the next frame, when the log may be gone and box is empty.
+  const scrolled = ({ target: b }) => {
     hold.bottom = b.scrollTop + b.clientHeight >= b.scrollHeight - 30;
     show((n) => n + 1);
   };

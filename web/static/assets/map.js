@@ -163,6 +163,7 @@ export function CellMap({ cells }) {
       off();
       size.disconnect();
       cancelAnimationFrame(frame);
+      el.removeEventListener('scroll', scroll);
       removeEventListener('themechange', theme);
       dark.removeEventListener('change', theme);
     };
