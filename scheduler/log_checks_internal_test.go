@@ -95,3 +95,19 @@ func TestInventedVolumesAreLimited(t *testing.T) {
 		t.Errorf("got %v, want a warning about b", got)
 	}
 }
+
+func TestEachLogLineOfABatchIsChecked(t *testing.T) {
+	r := newReportRig(t)
+	r.endCatchUp()
+	var lines []app.LogLine
+	for _, name := range []string{"db.bank", "web", "web", "db.bank", "db.bank", "job", "web"} {
+		lines = append(lines, app.LogLine{App: name, Stream: app.Stdout, Source: app.SourceApp})
+	}
+
+	r.CheckLogs("b", lines)
+	for i, l := range lines {
+		if isMarked := l.Source == app.SourceUnverified; isMarked != (l.App == "db.bank") {
+			t.Errorf("line %d of %s has the source %s", i, l.App, l.Source)
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -173,7 +174,8 @@ func (s *shipperState) readBatch(batch []app.LogLine) (_ []app.LogLine, from []*
 		s.enqueue(t)
 	}
 
-	return mergeByTime(batch, ends), from
+	mergeByTime(batch, ends)
+	return batch, from
 }
 
 // readTail appends the next lines of t to the batch. After an error, the next
@@ -202,35 +204,34 @@ func (s *shipperState) enqueue(t *tail) {
 	}
 }
 
-// mergeByTime sorts lines by time. The lines consist of runs that end at the
-// indexes in ends. The order within a run is kept, even if the clock was set
-// back.
-func mergeByTime(lines []app.LogLine, ends []int) []app.LogLine {
+// mergeByTime sorts lines by time, in place. The lines consist of runs that end at the indexes in ends. The order within a run is
+// kept, even if the clock was set back.
+//
+// Beside a flood, this runs for every batch. Garbage with pointers would keep the collector busy, which delays the lines of all apps.
+func mergeByTime(lines []app.LogLine, ends []int) {
 	if len(ends) < 2 {
-		return lines
+		return
 	}
 
 	type key struct {
-		at time.Time
+		at int64 // nanoseconds since 1970
 		i  int
 	}
 	keys := make([]key, 0, len(lines))
-	start := 0
 	for _, end := range ends {
-		at := lines[start].At
-		for i, l := range lines[start:end] {
-			if l.At.After(at) {
-				at = l.At
-			}
-			keys = append(keys, key{at, start + i})
+		at := int64(math.MinInt64)
+		for i := len(keys); i < end; i++ {
+			at = max(at, lines[i].At.UnixNano())
+			keys = append(keys, key{at, i})
 		}
-		start = end
 	}
+	slices.SortFunc(keys, func(a, b key) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.i, b.i)) })
 
-	slices.SortFunc(keys, func(a, b key) int { return cmp.Or(a.at.Compare(b.at), cmp.Compare(a.i, b.i)) })
-	merged := make([]app.LogLine, len(lines))
+	unsorted := batches.Get().(*[]app.LogLine)
+	defer batches.Put(unsorted)
+
+	*unsorted = append((*unsorted)[:0], lines...)
 	for i, k := range keys {
-		merged[i] = lines[k.i]
+		lines[i] = (*unsorted)[k.i]
 	}
-	return merged
 }

@@ -20,12 +20,17 @@ const (
 	idleBytes     = 1 << 20  // allocated in a trimInterval, up to which the process counts as idle
 	maxTrimPause  = 12       // rounds between two trims of the executable while the process stays idle
 	maxGarbage    = 24 << 20 // bytes, see gcPercent
+
+	// Limits for a small heap under load; see gcPercent.
+	busyCollections = 5        // in a trimInterval
+	maxBusyGarbage  = 64 << 20 // bytes
+	maxBusyPercent  = 400
 )
 
 // TrimMemory returns unused memory to the kernel: regularly the free heap left by bursts such as unpacking an image,
 // which the Go runtime by itself releases only slowly, and the pages of the executable after the start and while the
 // process is idle. On an idle node this is more than half of the memory. TrimMemory also makes the garbage collector
-// run earlier when the heap is large, unless GOGC is set.
+// run earlier when the heap is large, and later when a small heap is under load, unless GOGC is set.
 func TrimMemory(ctx context.Context) error {
 	heap := []metrics.Sample{{Name: "/memory/classes/heap/free:bytes"}, {Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
 	var allocated uint64
@@ -48,8 +53,7 @@ func TrimMemory(ctx context.Context) error {
 			debug.SetGCPercent(gcPercent(live, recent))
 		}
 
-		// This costs a garbage collection, which takes longer the more is in use.
-		if free > max(trimThreshold, live/4) {
+		if isWorthFreeing(free, live, recent) {
 			debug.FreeOSMemory()
 		}
 	}
@@ -57,11 +61,26 @@ func TrimMemory(ctx context.Context) error {
 	return nil
 }
 
+// isWorthFreeing reports whether to return so many free bytes of the heap to the kernel. That costs a garbage collection, which
+// takes longer the more bytes are live, and gains nothing if the allocations of the last trimInterval show that they're needed again.
+func isWorthFreeing(free, live, recent uint64) bool {
+	return free > max(trimThreshold, live/4, busyGarbage(recent))
+}
+
+// busyGarbage returns the bytes that a heap may grow by between collections, given the bytes allocated in the last trimInterval.
+func busyGarbage(recent uint64) uint64 { return min(recent/busyCollections, maxBusyGarbage) }
+
 // gcPercent lets a heap with so many live bytes grow by maxGarbage until the next collection, but by 15 % at least, and
 // to twice the size at most. If more than that was allocated in the last trimInterval, the heap may grow as much, up to
 // half the size: that keeps bursts quick, and causes less fragmentation than doubling.
+//
+// Under a load such as a flood of log lines, a small heap doubles several times a second, and each collection delays all other
+// work. Such a heap may grow by busyGarbage instead.
 func gcPercent(live, recent uint64) int {
-	return int(min(max(100*max(maxGarbage, min(recent, live/2))/max(live, 1), 15), 100))
+	percentOfLive := func(bytes uint64) int { return int(100 * bytes / max(live, 1<<20)) }
+	usual := min(max(percentOfLive(max(maxGarbage, min(recent, live/2))), 15), 100)
+	busy := min(percentOfLive(busyGarbage(recent)), maxBusyPercent)
+	return max(usual, busy)
 }
 
 // trimExecutable releases the mapped pages of the executable. Pages that are still needed are mapped again from the

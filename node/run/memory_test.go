@@ -35,9 +35,29 @@ func TestGCPercent(t *testing.T) {
 	for _, tt := range []struct {
 		liveMB, recentMB uint64
 		want             int
-	}{{0, 0, 100}, {10, 500, 100}, {100, 1, 24}, {100, 40, 40}, {100, 500, 50}, {1000, 1, 15}} {
+	}{
+		{0, 0, 100}, {10, 40, 100}, {100, 1, 24}, {100, 40, 40}, {200, 5000, 50}, {1000, 1, 15},
+		{10, 100, 200}, {10, 500, 400}, {32, 5000, 200}, // small and under load
+	} {
 		if got := gcPercent(tt.liveMB<<20, tt.recentMB<<20); got != tt.want {
 			t.Errorf("%+v: got %d", tt, got)
+		}
+	}
+}
+
+func TestIsWorthFreeing(t *testing.T) {
+	for name, tt := range map[string]struct {
+		freeMB, liveMB, recentMB uint64
+		want                     bool
+	}{
+		"little":                   {4, 10, 0, false},
+		"after a burst":            {40, 10, 60, true},
+		"little for a large heap":  {40, 400, 0, false},
+		"needed again":             {40, 10, 500, false},
+		"more than the load needs": {100, 10, 5000, true},
+	} {
+		if got := isWorthFreeing(tt.freeMB<<20, tt.liveMB<<20, tt.recentMB<<20); got != tt.want {
+			t.Errorf("%s: got %t", name, got)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import "lattice/app"
 func CheckLogs(cell string, lines []app.LogLine, mayHaveRun func(name string) bool) Objections {
 	var o Objections
 	verdicts := map[string]bool{}
+	var lastBelieved *app.LogLine // most lines are from the same app as the line before
 	for i := range lines {
 		l := &lines[i]
 		if l.Index < 0 || l.Index >= app.MaxInstances {
@@ -22,6 +23,7 @@ func CheckLogs(cell string, lines []app.LogLine, mayHaveRun func(name string) bo
 		case l.App == app.DebugLogApp:
 			l.Source = cell
 		case isAccessLine: // every router serves all apps
+		case lastBelieved != nil && l.App == lastBelieved.App:
 		default:
 			believed, known := verdicts[l.App]
 			if !known {
@@ -31,7 +33,9 @@ func CheckLogs(cell string, lines []app.LogLine, mayHaveRun func(name string) bo
 			if !known && !believed {
 				o.add("it isn't known to have run %.80q, so its log lines for that have the source %s", l.App, app.SourceUnverified)
 			}
-			if !believed {
+			if believed {
+				lastBelieved = l
+			} else {
 				l.Source = app.SourceUnverified
 			}
 		}
