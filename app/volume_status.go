@@ -79,6 +79,7 @@ func (v StoredVolume) InPlaceOf(old StoredVolume) StoredVolume {
 	v.Backups = old.Backups
 	v.Replaced = nil
 	if old.IsConverting() {
+		v.Directory = old.Directory // v's own earlier conversion doesn't complete this one
 		v.Converting = old.Converting
 		v.Converting.Writer = WrittenByRestore
 	}

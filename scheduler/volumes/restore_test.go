@@ -52,7 +52,7 @@ func TestUndoingARestoreDisturbsAConversion(t *testing.T) {
 		r := newCopyRig(t, storetest.Open(t), "a")
 		vc := r.Volumes()
 		key := app.VolumeKey{Project: "shop", Name: "data"}
-		kept := app.StoredVolume{ID: app.NewGUID(), VolumeKey: key, Cell: "a"}.SetAside(time.Now())
+		kept := app.StoredVolume{ID: app.NewGUID(), VolumeKey: key, Cell: "a", Directory: true}.SetAside(time.Now())
 		current := app.StoredVolume{ID: app.NewGUID(), VolumeKey: key, Cell: "a"}
 		current.Converting = app.Converting{Path: "/srv/db", ToVolume: toVolume}
 		if err := vc.AddRestored(asAdmin(t), []volumes.Restored{{StoredVolume: kept}, {StoredVolume: current}}); err != nil {

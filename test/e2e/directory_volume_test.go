@@ -152,15 +152,21 @@ services:
 	h.ltc("volume", "backup", "db.shop")
 	write()
 	h.ltc("volume", "restore", "--force", "db.shop", "latest")
-	disturb("mount", afterTheCopy, func() {
+	undo := func() {
 		for _, v := range h.volumes() {
 			if v.IsSetAside() {
 				h.ltc("volume", "restore", "--force", "--undo", v.ID)
 			}
 		}
-	})
+	}
+	disturb("mount", afterTheCopy, undo)
 
 	h.ltc(compose("up", "-d", "--directories", "mount")...)
+	write()
+
+	// The volume that comes back is older than the directory, and was once made from it.
+	disturb("volume", afterTheCopy, undo)
+	h.refuses("would replace the data that was restored", compose("up", "-d", "--directories", "volume")...)
 	write()
 	h.run("grep", "-qx", written, dir+"/data/log")
 }
