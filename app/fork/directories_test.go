@@ -29,3 +29,42 @@ func TestDirectoriesThatAForkLacksOrCannotSkip(t *testing.T) {
 		t.Errorf("got the notes %q", notes)
 	}
 }
+
+func TestRefreshAfterTheParentHasMovedADirectory(t *testing.T) {
+	mounted := app.Volume{Source: "/srv/shop/data", Path: "/data", Grant: app.Grant{Dir: "/srv/shop"}}
+	elsewhere := app.Volume{Source: "/opt/shop/data", Path: "/data", Grant: app.Grant{Dir: "/opt/shop"}}
+	converted := app.Volume{Source: "data", Path: "/data", Shared: true, CopyOf: "./data"}
+	ofHost := app.Volume{Source: "/srv/db", Path: "/data"}
+	convertedOfHost := app.Volume{Source: "db", Path: "/data", Shared: true, CopyOf: "/srv/db"}
+	named := app.Volume{Source: "rows", Path: "/data", Shared: true}
+	renamed := app.Volume{Source: "tables", Path: "/data", Shared: true}
+
+	for name, tt := range map[string]struct {
+		before, now app.Volume
+		isRefused   bool
+	}{
+		"still mounted":      {mounted, mounted, false},
+		"still converted":    {converted, converted, false},
+		"to a volume":        {mounted, converted, true},
+		"back":               {converted, mounted, true},
+		"another checkout":   {mounted, elsewhere, true},
+		"a host path":        {ofHost, convertedOfHost, true},
+		"other data":         {mounted, named, false},
+		"between two others": {named, renamed, false},
+	} {
+		p := app.Project{Name: "staging", Fork: &app.Fork{Parent: "shop"}}
+		parent := app.App{Name: "db.shop", Spec: app.Spec{Volumes: []app.Volume{tt.before}}}
+		earlier := PlanData(p, []app.App{parent}, nil)
+		p.Fork.Data = earlier
+		own, _ := Derive(p, parent)
+
+		parent.Volumes = []app.Volume{tt.now}
+		p.Fork.Data = PlanData(p, []app.App{parent}, nil)
+		if err := CheckRefresh(p, earlier, []app.App{own}); (err != nil) != tt.isRefused {
+			t.Errorf("%s: got %v", name, err)
+		}
+		if err := CheckRefresh(p, earlier, nil); err != nil {
+			t.Errorf("%s, if the fork no longer uses the data: got %v", name, err)
+		}
+	}
+}

@@ -87,6 +87,38 @@ func CheckSkipped(p app.Project, apps []app.App, skip []string) error {
 	return nil
 }
 
+// CheckRefresh returns an ErrConflict if the fork p would keep its old copy of a directory, because the parent has moved that
+// data, such as into a volume. p has the planned data, earlier is the data that it has so far, and apps are its own.
+func CheckRefresh(p app.Project, earlier []app.ForkedData, apps []app.App) error {
+	for _, old := range earlier {
+		name := directoryName(old.From)
+		isReplaced := slices.ContainsFunc(p.Fork.Data, func(d app.ForkedData) bool { return d.To == old.To })
+		hasSuccessor := name != "" && slices.ContainsFunc(p.Fork.Data, func(d app.ForkedData) bool {
+			return directoryName(d.From) == name && !writesTo(apps, d.To)
+		})
+		if !isReplaced && hasSuccessor && writesTo(apps, old.To) {
+			return app.Conflict("the fork %s can't be refreshed, because %s has moved the data of %s since: create a new fork with "+
+				"'ltc fork add %[2]s NAME'", p.Name, p.Fork.Parent, name)
+		}
+	}
+	return nil
+}
+
+// directoryName returns the directory that d is or was made from, such as ./data or /srv/db, or "" if there is none.
+func directoryName(d app.Data) string {
+	if d.Kind == app.DataHostPath {
+		return cmp.Or(nameInProject(d), d.Path)
+	}
+	return d.Mount.CopyOf
+}
+
+// writesTo reports whether one of the apps can write to a shared volume.
+func writesTo(apps []app.App, key app.VolumeKey) bool {
+	return slices.ContainsFunc(apps, func(a app.App) bool {
+		return slices.ContainsFunc(a.WrittenData(0), func(d app.Data) bool { return d.Volume == key })
+	})
+}
+
 // EmptyDirectoryNotes warns of the directories of a Compose project that are empty in the fork p, although they may have code.
 func EmptyDirectoryNotes(p app.Project, parent []app.App) (notes []string) {
 	for _, d := range p.Fork.Data {

@@ -75,3 +75,31 @@ volumes: {rows: {}}
 		t.Errorf("the parent has changed to\n%s", got)
 	}
 }
+
+// A refresh must not leave a fork's apps with their old data.
+func TestForkAfterItsParentHasConvertedADirectory(t *testing.T) {
+	t.Parallel()
+	h := newLab(t, "brain").host("brain")
+	h.up()
+	h.bring("cluster/shop/box:1", boxImage(t))
+	dir := h.folder("shop", map[string]string{
+		"compose.yaml": `services: {db: {image: "cluster/shop/box:1", user: root, init: true, command: sleep 1d, volumes: [./data:/data]}}`,
+		"data/log":     "",
+	})
+	h.ltc("compose", "--project-directory", dir, "up", "-d")
+
+	name := "first"
+	h.ltc("fork", "add", "shop", name)
+	for _, mode := range []string{"volume", "mount"} {
+		h.ltc("compose", "--project-directory", dir, "up", "-d", "--directories", mode)
+		h.refuses("has moved the data of ./data", "fork", "refresh", "--yes", name)
+
+		name = "after-" + mode
+		h.ltc("fork", "add", "shop", name)
+		h.ltc("exec", "db.shop", "--", "sh", "-c", "printf "+mode+" >/data/log")
+		h.ltc("fork", "refresh", "--yes", name)
+		if got := h.ltc("exec", "db."+name, "--", "cat", "/data/log"); got != mode {
+			t.Errorf("the fork %s has %q, want %q", name, got, mode)
+		}
+	}
+}

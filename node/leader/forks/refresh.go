@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"lattice/app"
+	"lattice/app/fork"
 )
 
 // saved is what a fork had before a refresh. The scrub runs with the parent's apps and secrets, because an editor of only the fork
@@ -41,7 +42,8 @@ func (m *Manager) Refresh(ctx context.Context, name string, source app.ForkSourc
 	}
 	defer m.requests.Unlock()
 
-	if err := cmp.Or(m.checkRefresh(name, before), m.cfg.Services.CheckRefresh(p)); err != nil {
+	err = cmp.Or(m.checkRefresh(name, before), m.cfg.Services.CheckRefresh(p), fork.CheckRefresh(p, before.Data, m.appsIn(name)))
+	if err != nil {
 		return app.ForkStatus{}, err
 	}
 	_, err = m.edit(name, func(p *app.Project) {
