@@ -197,7 +197,8 @@ func (r *run) switchOff(m *lab.Machine) error {
 	})
 }
 
-// awaitCopies waits until the volumes in use on a machine have a copy with all writes so far, and returns their names.
+// awaitCopies waits until the volumes in use on a machine have a copy with all writes so far, and returns the names of db's.
+// Other services' volumes count too: the writers don't sync, so only the snapshot for a copy puts their records on the disk.
 func (r *run) awaitCopies(m *lab.Machine) ([]string, error) {
 	marked := time.Now()
 	isCurrent := func(c app.CopyStatus) bool { return c.CurrentAt.After(marked) }
@@ -206,16 +207,21 @@ func (r *run) awaitCopies(m *lab.Machine) ([]string, error) {
 
 	err := r.await("the copies are current", func() bool {
 		names = nil
-		for _, v := range r.volumes() {
-			if v.Cell != m.Name || v.State != app.VolumeInUse {
+		all, err := r.api.Volumes(r.ctx)
+		for _, v := range all {
+			isOfDB := slices.Contains(v.Apps, r.source.app())
+			needsCopy := isOfDB || len(v.Copies) > 0
+			if v.Cell != m.Name || v.State != app.VolumeInUse || !needsCopy {
 				continue
 			}
 			if !slices.ContainsFunc(v.CopyStatus, isCurrent) {
 				return false
 			}
-			names = append(names, v.VolumeKey.String())
+			if isOfDB {
+				names = append(names, v.VolumeKey.String())
+			}
 		}
-		return true
+		return err == nil
 	})
 	return names, err
 }
