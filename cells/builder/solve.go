@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/distribution/reference"
 	"github.com/moby/buildkit/client"
@@ -104,9 +105,38 @@ func (e *engine) close(ctx context.Context) error {
 		for range pruned { // not needed
 		}
 	}()
-	err := e.worker.Prune(ctx, pruned, e.worker.GCPolicy()...)
+	err := errors.Join(e.awaitReleases(ctx), e.worker.Prune(ctx, pruned, e.worker.GCPolicy()...))
 	close(pruned)
 	return errors.Join(err, e.solver.Close(), e.closeFiles())
+}
+
+// releaseTimeout limits how long a layer that is never released can delay the end of a build.
+const releaseTimeout = 5 * time.Second
+
+// awaitReleases waits while the cache is over its limit and has layers that are in use. BuildKit releases a build's
+// layers in the background after Solve has returned, and pruning skips the layers that are still held.
+func (e *engine) awaitReleases(ctx context.Context) error {
+	deadline := time.Now().Add(releaseTimeout)
+	for time.Now().Before(deadline) {
+		records, err := e.worker.DiskUsage(ctx, client.DiskUsageInfo{})
+		if err != nil {
+			return fmt.Errorf("measure the build cache: %w", err)
+		}
+
+		var size int64
+		inUse := false
+		for _, r := range records {
+			size += r.Size
+			inUse = inUse || r.InUse
+		}
+
+		fits := size < e.worker.GCPolicy()[0].MaxUsedSpace
+		if fits || !inUse {
+			break
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+	return nil
 }
 
 func (e *engine) closeFiles() (err error) {
