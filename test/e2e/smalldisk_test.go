@@ -85,13 +85,15 @@ func TestSmallDiskWithBuilds(t *testing.T) {
 	if left, _ := os.ReadDir(cache); len(left) < 2 {
 		t.Errorf("the build cache has only %v", left)
 	}
-	h.ltc("images", "prune", "--build-cache")
-	eventually(t, 30*time.Second, "the build cache is empty", func() string {
+
+	cacheIsEmpty := func() string {
 		if left, err := os.ReadDir(cache); err != nil || len(left) > 1 {
 			return fmt.Sprint(left, err)
 		}
 		return ""
-	})
+	}
+	h.ltc("images", "prune", "--build-cache")
+	eventually(t, 30*time.Second, "the build cache is empty", cacheIsEmpty)
 
 	h.refuses("no cell has room for the build: it needs 8192 MiB of disk", "build", "web", source("true"), "-d", "8G")
 	h.refuses("it was stopped because on cell one, there is not enough disk space", "build", "web",
@@ -100,7 +102,10 @@ func TestSmallDiskWithBuilds(t *testing.T) {
 
 	// Zeros take no room until they're unpacked, so this is only noticed on the way.
 	h.ltc("build", "zeros", source("head -c 150000000 /dev/zero >/assets"))
+
+	// The cell prunes in the background, and whatever it frees after the disk is filled would make room for the image.
 	h.ltc("images", "prune", "--unused", "0s", "--build-cache")
+	eventually(t, 30*time.Second, "the build cache is empty again", cacheIsEmpty)
 	eventually(t, 30*time.Second, "the cell has only the images in use", func() string {
 		if images, _ := filepath.Glob(filepath.Join(h.data(), "cell/containerd/*overlayfs/snapshots/*/fs/assets")); len(images) != 1 {
 			return fmt.Sprint(images)
