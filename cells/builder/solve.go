@@ -113,7 +113,7 @@ func (e *engine) close(ctx context.Context) error {
 // releaseTimeout limits how long a layer that is never released can delay the end of a build.
 const releaseTimeout = 5 * time.Second
 
-// awaitReleases waits while the cache is over its limit and has layers that are in use. BuildKit releases a build's
+// awaitReleases waits while the cache may be over its limit and has layers that are in use. BuildKit releases a build's
 // layers in the background after Solve has returned, and pruning skips the layers that are still held.
 func (e *engine) awaitReleases(ctx context.Context) error {
 	deadline := time.Now().Add(releaseTimeout)
@@ -124,13 +124,14 @@ func (e *engine) awaitReleases(ctx context.Context) error {
 		}
 
 		var size int64
-		inUse := false
+		var inUse, isSizeUnknown bool
 		for _, r := range records {
 			size += r.Size
 			inUse = inUse || r.InUse
+			isSizeUnknown = isSizeUnknown || (r.InUse && r.Mutable) // such as a cache mount, which counts as 0 until it's released
 		}
 
-		fits := size < e.worker.GCPolicy()[0].MaxUsedSpace
+		fits := !isSizeUnknown && size < e.worker.GCPolicy()[0].MaxUsedSpace
 		if fits || !inUse {
 			break
 		}

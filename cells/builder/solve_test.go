@@ -14,7 +14,7 @@ import (
 
 // engineWithLayer returns an engine whose cache has the given limit in bytes, and holds a layer with a file of 1 MiB.
 // The caller must release the layer and close the engine.
-func engineWithLayer(t *testing.T, limit int64) (e *engine, layer cache.ImmutableRef, file string) {
+func engineWithLayer(t *testing.T, limit int64, isMutable bool) (e *engine, layer cache.Ref, file string) {
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -41,10 +41,14 @@ func engineWithLayer(t *testing.T, limit int64) (e *engine, layer cache.Immutabl
 	file = filepath.Join(mounts[0].Source, "assets")
 	must(errors.Join(os.WriteFile(file, content, 0o600), unmount()))
 
-	layer, err = writable.Commit(ctx)
+	if isMutable {
+		return e, writable, file
+	}
+
+	committed, err := writable.Commit(ctx)
 	must(err)
-	must(layer.Finalize(ctx))
-	return e, layer, file
+	must(committed.Finalize(ctx))
+	return e, committed, file
 }
 
 func TestCacheLimitCoversLayersThatAreReleasedLate(t *testing.T) {
@@ -52,14 +56,15 @@ func TestCacheLimitCoversLayersThatAreReleasedLate(t *testing.T) {
 		name             string
 		limit            int64
 		heldFor, maxWait time.Duration
-		kept             bool
+		isMutable, kept  bool
 	}{
-		{"over the limit", 1 << 19, time.Second, 2 * time.Second, false},
-		{"within the limit", 1 << 21, time.Second, 0, true},
-		{"never released", 1 << 19, time.Hour, releaseTimeout, true},
+		{"over the limit", 1 << 19, time.Second, 2 * time.Second, false, false},
+		{"a cache mount", 1 << 19, time.Second, 2 * time.Second, true, false},
+		{"within the limit", 1 << 21, time.Second, 0, false, true},
+		{"never released", 1 << 19, time.Hour, releaseTimeout, false, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			e, layer, file := engineWithLayer(t, tt.limit)
+			e, layer, file := engineWithLayer(t, tt.limit, tt.isMutable)
 			synctest.Test(t, func(t *testing.T) {
 				release := time.AfterFunc(tt.heldFor, func() { layer.Release(t.Context()) })
 				defer release.Stop()
