@@ -244,6 +244,12 @@ func (v StoredVolume) IsConverting() bool {
 // IsMovingToDirectory reports whether v's data is being copied into a directory, or such a copy was interrupted.
 func (v StoredVolume) IsMovingToDirectory() bool { return v.IsConverting() && !v.Converting.ToVolume }
 
+// HasRestoredData reports whether a restore has replaced the copy that v was getting from a directory. Unlike that copy, the
+// restored data may exist nowhere else.
+func (v StoredVolume) HasRestoredData() bool {
+	return v.Converting.ToVolume && v.Converting.Writer == WrittenByRestore
+}
+
 // SourceIsWrittenBy reports whether the app or task a can write to what v's conversion copies. Other projects don't count for a
 // directory, because they may have the same path on another machine.
 func (v StoredVolume) SourceIsWrittenBy(a *App) bool {
@@ -262,6 +268,11 @@ func (v StoredVolume) CheckConverting() error {
 	if !v.IsConverting() || v.Converting.Writer == "" {
 		return nil
 	}
-	return Conflict("%s has run while its data was being copied between %s and the volume %s, so the copy may be out of date: "+
-		"run the command again", v.Converting.Writer, v.Converting.Path, v.VolumeKey)
+
+	advice := "run the command again"
+	if v.HasRestoredData() {
+		advice = fmt.Sprintf("if you no longer need the restored data, delete it with 'ltc volume remove %s' and %s", v.VolumeKey, advice)
+	}
+	return Conflict("%s has run while its data was being copied between %s and the volume %s, so the copy may be out of date: %s",
+		v.Converting.Writer, v.Converting.Path, v.VolumeKey, advice)
 }

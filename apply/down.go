@@ -199,6 +199,9 @@ func (p ComposeProject) judgeVolume(v app.VolumeStatus, all []app.VolumeStatus, 
 	if v.IsSetAside() && app.ProjectOf(v.Owner()) == p.Name {
 		return false, "it holds what a restore has replaced"
 	}
+	if v.HasRestoredData() && app.ProjectOf(v.Owner()) == p.Name {
+		return false, "it holds restored data that its directory doesn't have"
+	}
 
 	const isCopy = "it holds the only copy of what was written to a directory"
 	if p.Files == nil {

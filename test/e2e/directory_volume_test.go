@@ -169,6 +169,14 @@ services:
 	h.refuses("would replace the data that was restored", compose("up", "-d", "--directories", "volume")...)
 	write()
 	h.run("grep", "-qx", written, dir+"/data/log")
+
+	// Only a command that names the volume deletes it.
+	h.ltc("compose", "-p", "shop", "down", "--volumes")
+	h.ltc(compose("up", "-d")...)
+	h.refuses("'ltc volume remove data.shop'", compose("up", "-d", "--directories", "volume")...)
+	h.ltc("volume", "remove", "--force", "data.shop")
+	h.ltc(compose("up", "-d", "--directories", "volume")...)
+	write()
 }
 
 // Wherever the switch from an uploaded copy to a mount stops, the service keeps what it has written.
