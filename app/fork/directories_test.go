@@ -33,6 +33,8 @@ func TestDirectoriesThatAForkLacksOrCannotSkip(t *testing.T) {
 func TestRefreshAfterTheParentHasMovedADirectory(t *testing.T) {
 	mounted := app.Volume{Source: "/srv/shop/data", Path: "/data", Grant: app.Grant{Dir: "/srv/shop"}}
 	elsewhere := app.Volume{Source: "/opt/shop/data", Path: "/data", Grant: app.Grant{Dir: "/opt/shop"}}
+	code := app.Volume{Source: "/srv/shop/src", Path: "/src", ReadOnly: true, Grant: mounted.Grant}
+	codeElsewhere := app.Volume{Source: "/opt/shop/src", Path: "/src", ReadOnly: true, Grant: elsewhere.Grant}
 	converted := app.Volume{Source: "data", Path: "/data", Shared: true, CopyOf: "./data"}
 	ofHost := app.Volume{Source: "/srv/db", Path: "/data"}
 	convertedOfHost := app.Volume{Source: "db", Path: "/data", Shared: true, CopyOf: "/srv/db"}
@@ -48,6 +50,7 @@ func TestRefreshAfterTheParentHasMovedADirectory(t *testing.T) {
 		"to a volume":        {mounted, converted, true},
 		"back":               {converted, mounted, true},
 		"another checkout":   {mounted, elsewhere, true},
+		"read-only code":     {code, codeElsewhere, false},
 		"a host path":        {ofHost, convertedOfHost, true},
 		"other data":         {mounted, named, false},
 		"between two others": {named, renamed, false},
@@ -63,7 +66,12 @@ func TestRefreshAfterTheParentHasMovedADirectory(t *testing.T) {
 		if err := CheckRefresh(p, earlier, []app.App{own}); (err != nil) != tt.isRefused {
 			t.Errorf("%s: got %v", name, err)
 		}
-		if err := CheckRefresh(p, earlier, nil); err != nil {
+		if err := CheckRefresh(p, earlier, nil); (err != nil) != tt.isRefused {
+			t.Errorf("%s, if the fork is down: got %v", name, err)
+		}
+
+		own.Volumes = nil
+		if err := CheckRefresh(p, earlier, []app.App{own}); err != nil {
 			t.Errorf("%s, if the fork no longer uses the data: got %v", name, err)
 		}
 	}

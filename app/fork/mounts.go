@@ -96,9 +96,13 @@ func CheckRefresh(p app.Project, earlier []app.ForkedData, apps []app.App) error
 		hasSuccessor := name != "" && slices.ContainsFunc(p.Fork.Data, func(d app.ForkedData) bool {
 			return directoryName(d.From) == name && !writesTo(apps, d.To)
 		})
-		if !isReplaced && hasSuccessor && writesTo(apps, old.To) {
-			return app.Conflict("the fork %s can't be refreshed, because %s has moved the data of %s since: create a new fork with "+
-				"'ltc fork add %[2]s NAME'", p.Name, p.Fork.Parent, name)
+
+		// The deploy that brings a removed app back mounts the old copy again.
+		hasApp := slices.ContainsFunc(apps, func(a app.App) bool { return a.Name == Rename(p, old.App) })
+		isUsed := writesTo(apps, old.To) || (!hasApp && old.From.Writable())
+		if !isReplaced && hasSuccessor && isUsed {
+			return app.Conflict("the fork %s can't be refreshed, because %s has moved the data of %s since: create a fork under another "+
+				"name with 'ltc fork add %[2]s NAME'", p.Name, p.Fork.Parent, name)
 		}
 	}
 	return nil

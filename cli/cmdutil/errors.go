@@ -105,7 +105,7 @@ func HintFor(err error, name string) string {
 		return ""
 	case errors.Is(err, app.ErrNotFound):
 		return "'" + name + " list' lists the apps"
-	case errors.Is(err, app.ErrExists):
+	case errors.Is(err, app.ErrExists) && !strings.Contains(err.Error(), "'ltc "): // others say what to do
 		return "change it with '" + name + " update APP', or delete it first with '" + name + " remove APP'"
 	case errors.Is(err, app.ErrConflict) && strings.Contains(err.Error(), app.ErrConflict.Error()): // others say what to do
 		return "it was changed in the meantime: check its status and try again"

@@ -88,11 +88,26 @@ func TestForkAfterItsParentHasConvertedADirectory(t *testing.T) {
 	})
 	h.ltc("compose", "--project-directory", dir, "up", "-d")
 
+	// Neither of these forks has its apps at the moment.
+	h.ltc("fork", "add", "shop", "down")
+	h.ltc("compose", "-p", "down", "down")
+	h.ltc("fork", "add", "shop", "failed")
+	h.ltc("fork", "settings", "shop", "--scrub", "db=false")
+	h.refuses("scrub", "fork", "refresh", "--yes", "failed")
+	h.ltc("fork", "settings", "shop", "--scrub", "db=true")
+
 	name := "first"
 	h.ltc("fork", "add", "shop", name)
 	for _, mode := range []string{"volume", "mount"} {
 		h.ltc("compose", "--project-directory", dir, "up", "-d", "--directories", mode)
 		h.refuses("has moved the data of ./data", "fork", "refresh", "--yes", name)
+		for _, other := range []string{"down", "failed"} {
+			if mode == "volume" {
+				h.refuses("has moved the data of ./data", "fork", "refresh", "--yes", other)
+			} else { // the data is back where they have it from
+				h.ltc("fork", "refresh", "--yes", other)
+			}
+		}
 
 		name = "after-" + mode
 		h.ltc("fork", "add", "shop", name)

@@ -42,7 +42,7 @@ func (m *Manager) Refresh(ctx context.Context, name string, source app.ForkSourc
 	}
 	defer m.requests.Unlock()
 
-	err = cmp.Or(m.checkRefresh(name, before), m.cfg.Services.CheckRefresh(p), fork.CheckRefresh(p, before.Data, m.appsIn(name)))
+	err = cmp.Or(m.checkRefresh(name, before), m.cfg.Services.CheckRefresh(p), fork.CheckRefresh(p, before.Data, m.ownApps(name)))
 	if err != nil {
 		return app.ForkStatus{}, err
 	}
@@ -122,6 +122,14 @@ func (m *Manager) save(name string) (*saved, error) {
 		own.Volumes = append(own.Volumes, v.ID)
 	}
 	return own, m.editRecord(name, func(rec *record) { rec.Saved = own })
+}
+
+// ownApps returns a fork's apps. After a refresh that didn't finish, only its record has them.
+func (m *Manager) ownApps(name string) []app.App {
+	if rec, _ := m.records.Get(name); rec.Saved != nil {
+		return rec.Saved.Apps
+	}
+	return m.appsIn(name)
 }
 
 // secretsIn returns the current versions of a project's secrets, including those of its services.
