@@ -45,7 +45,7 @@ func (s *Scheduler) checkDataIsCurrent(a *app.App) error {
 // checkTaskConversions is checkConversions for a task. The caller holds s.mu.
 func (s *Scheduler) checkTaskConversions(t app.Task) error {
 	if t.App.IsHelper() { // it carries the data between a directory and its volume
-		return nil
+		return s.volumes.CheckHelper(&t)
 	}
 	t.App.Name = t.Name
 	return s.checkDataIsCurrent(&t.App)
@@ -96,7 +96,8 @@ func (s *Scheduler) beginConverting(puts []app.StoredVolume, t *app.Task) []app.
 	_, wasSubmitted := s.tasks.byName[t.Name]
 	return s.changeVolumes(puts, func(v *app.StoredVolume) bool {
 		hasBegun := wasSubmitted && v.Converting.Path != ""
-		if !v.Is(key) || v.Removing || hasBegun {
+		staysRestored := converting.ToVolume && v.HasRestoredData() // or the next attempt would delete it as a leftover
+		if !v.Is(key) || v.Removing || hasBegun || staysRestored {
 			return false
 		}
 		v.Converting = converting

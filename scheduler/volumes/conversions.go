@@ -37,6 +37,16 @@ func (s *State) CheckConversions(a *app.App) error {
 	return s.Conversions(a).Check(a)
 }
 
+// CheckHelper returns an app.ErrConflict if the task t would copy a directory into a volume that has restored data. The restore
+// may have happened after the client made its plan.
+func (s *State) CheckHelper(t *app.Task) error {
+	key, converting, ok := t.Converts()
+	if v, _ := s.withKey(key, app.StoreChange{}); ok && converting.ToVolume && v.HasRestoredData() {
+		return v.CheckConverting()
+	}
+	return nil
+}
+
 // HasKey reports whether a volume that isn't being removed has a key.
 func (s *State) HasKey(key app.VolumeKey) bool {
 	_, exists := s.withKey(key, app.StoreChange{})

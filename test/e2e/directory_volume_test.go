@@ -175,6 +175,12 @@ services:
 	h.ltc(compose("up", "-d")...)
 	h.refuses("'ltc volume remove data.shop'", compose("up", "-d", "--directories", "volume")...)
 	h.ltc("volume", "remove", "--force", "data.shop")
+
+	// The volume comes back while a second attempt is removing what the first has left.
+	disturb("volume", afterTheCopy, runTask)
+	disturb("volume", atTheRemoval, undo)
+	h.refuses("would replace the data that was restored", compose("up", "-d", "--directories", "volume")...)
+	h.ltc("volume", "remove", "--force", "data.shop")
 	h.ltc(compose("up", "-d", "--directories", "volume")...)
 	write()
 }
