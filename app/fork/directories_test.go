@@ -56,23 +56,33 @@ func TestRefreshAfterTheParentHasMovedADirectory(t *testing.T) {
 		"between two others": {named, renamed, false},
 	} {
 		p := app.Project{Name: "staging", Fork: &app.Fork{Parent: "shop"}}
-		parent := app.App{Name: "db.shop", Spec: app.Spec{Volumes: []app.Volume{tt.before}}}
-		earlier := PlanData(p, []app.App{parent}, nil)
+		parent := readerAndUser(tt.before)
+		earlier := PlanData(p, parent, nil)
 		p.Fork.Data = earlier
-		own, _ := Derive(p, parent)
+		reader, _ := Derive(p, parent[0])
+		user, _ := Derive(p, parent[1])
 
-		parent.Volumes = []app.Volume{tt.now}
-		p.Fork.Data = PlanData(p, []app.App{parent}, nil)
-		if err := CheckRefresh(p, earlier, []app.App{own}); (err != nil) != tt.isRefused {
-			t.Errorf("%s: got %v", name, err)
-		}
-		if err := CheckRefresh(p, earlier, nil); (err != nil) != tt.isRefused {
-			t.Errorf("%s, if the fork is down: got %v", name, err)
+		parent = readerAndUser(tt.now)
+		p.Fork.Data = PlanData(p, parent, nil)
+		for _, own := range [][]app.App{{reader, user}, {reader}, nil} {
+			if err := CheckRefresh(p, earlier, own, parent); (err != nil) != tt.isRefused {
+				t.Errorf("%s, if the fork has %d of its apps: got %v", name, len(own), err)
+			}
 		}
 
-		own.Volumes = nil
-		if err := CheckRefresh(p, earlier, []app.App{own}); err != nil {
+		user.Volumes = nil
+		if err := CheckRefresh(p, earlier, []app.App{user}, parent); err != nil {
 			t.Errorf("%s, if the fork no longer uses the data: got %v", name, err)
 		}
+	}
+}
+
+// readerAndUser returns an app that mounts v read-only, and one that mounts it as it is.
+func readerAndUser(v app.Volume) []app.App {
+	readOnly := v
+	readOnly.ReadOnly = true
+	return []app.App{
+		{Name: "backup.shop", Spec: app.Spec{Volumes: []app.Volume{readOnly}}},
+		{Name: "db.shop", Spec: app.Spec{Volumes: []app.Volume{v}}},
 	}
 }

@@ -88,19 +88,22 @@ func CheckSkipped(p app.Project, apps []app.App, skip []string) error {
 }
 
 // CheckRefresh returns an ErrConflict if the fork p would keep its old copy of a directory, because the parent has moved that
-// data, such as into a volume. p has the planned data, earlier is the data that it has so far, and apps are its own.
-func CheckRefresh(p app.Project, earlier []app.ForkedData, apps []app.App) error {
+// data, such as into a volume. p has the planned data, earlier is the data that it has so far, apps are its own, and parent
+// are its parent's.
+func CheckRefresh(p app.Project, earlier []app.ForkedData, apps, parent []app.App) error {
+	// The deploy that brings these apps back to the fork mounts the old copy again.
+	absent := slices.DeleteFunc(slices.Clone(parent), func(a app.App) bool {
+		return slices.ContainsFunc(apps, func(own app.App) bool { return own.Name == Rename(p, a.Name) })
+	})
+
 	for _, old := range earlier {
 		name := directoryName(old.From)
 		isReplaced := slices.ContainsFunc(p.Fork.Data, func(d app.ForkedData) bool { return d.To == old.To })
-		hasSuccessor := name != "" && slices.ContainsFunc(p.Fork.Data, func(d app.ForkedData) bool {
-			return directoryName(d.From) == name && !writesTo(apps, d.To)
+		missesSuccessor := name != "" && slices.ContainsFunc(p.Fork.Data, func(d app.ForkedData) bool {
+			usesOld := writesTo(apps, old.To) || isWrittenBy(absent, d.From)
+			return directoryName(d.From) == name && usesOld && !writesTo(apps, d.To)
 		})
-
-		// The deploy that brings a removed app back mounts the old copy again.
-		hasApp := slices.ContainsFunc(apps, func(a app.App) bool { return a.Name == Rename(p, old.App) })
-		isUsed := writesTo(apps, old.To) || (!hasApp && old.From.Writable())
-		if !isReplaced && hasSuccessor && isUsed {
+		if !isReplaced && missesSuccessor {
 			return app.Conflict("the fork %s can't be refreshed, because %s has moved the data of %s since: create a fork under another "+
 				"name with 'ltc fork add %[2]s NAME'", p.Name, p.Fork.Parent, name)
 		}
@@ -123,6 +126,11 @@ func writesTo(apps []app.App, key app.VolumeKey) bool {
 	})
 }
 
+// isWrittenBy reports whether one of the apps can write to any part of d.
+func isWrittenBy(apps []app.App, d app.Data) bool {
+	return slices.ContainsFunc(apps, func(a app.App) bool { return slices.ContainsFunc(a.WrittenData(0), d.Overlaps) })
+}
+
 // EmptyDirectoryNotes warns of the directories of a Compose project that are empty in the fork p, although they may have code.
 func EmptyDirectoryNotes(p app.Project, parent []app.App) (notes []string) {
 	for _, d := range p.Fork.Data {
@@ -131,8 +139,7 @@ func EmptyDirectoryNotes(p app.Project, parent []app.App) (notes []string) {
 			name = d.From.Mount.CopyOf
 		}
 
-		isWritten := slices.ContainsFunc(parent, func(a app.App) bool { return slices.ContainsFunc(a.WrittenData(0), d.From.Overlaps) })
-		if p.Fork.Source.NoData && name != "" && isWritten && !d.File {
+		if p.Fork.Source.NoData && name != "" && isWrittenBy(parent, d.From) && !d.File {
 			notes = append(notes, name+" is empty, because services can write to it: if it has their code, mount that with :ro, or fork with data")
 		}
 	}

@@ -42,7 +42,7 @@ func (m *Manager) Refresh(ctx context.Context, name string, source app.ForkSourc
 	}
 	defer m.requests.Unlock()
 
-	err = cmp.Or(m.checkRefresh(name, before), m.cfg.Services.CheckRefresh(p), fork.CheckRefresh(p, before.Data, m.ownApps(name)))
+	err = cmp.Or(m.checkRefresh(name, before), m.cfg.Services.CheckRefresh(p), fork.CheckRefresh(p, before.Data, m.ownApps(name), o.apps))
 	if err != nil {
 		return app.ForkStatus{}, err
 	}
