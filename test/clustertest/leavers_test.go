@@ -151,7 +151,7 @@ func TestCommitOnlyHasWhatWasGranted(t *testing.T) {
 	repo := gittest.New(t)
 	ann := addAdmin(t, c, "ann")
 	must(0, c.PushImage("cluster/shop/web", ann.token))(t)
-	ports := fmt.Sprintf("    ports: ['%d:80']\n", clustertest.Port(t))
+	ports := fmt.Sprintf("    ports: ['%d:%d']\n", clustertest.Port(t), clustertest.Port(t))
 	commit := repo.Commit("compose.yaml", shopFile("1")+ports)
 	must(ann.PutRepository(ctx, repositoryOf(repo, "shop")))(t)
 	if st := waitForCommit(t, c, commit); !strings.Contains(st.Error, "ltc project allow shop ports") {
