@@ -385,7 +385,7 @@ lint: ## gofmt, Prettier, our style rules, go vet and staticcheck
 lint-all: $(PRETTIER)
 	@bad=$$($(call gofmt,-l)) && [ -z "$$bad" ] || { echo "$$bad"; echo "run make fmt"; exit 1; }
 	@$(call prettier,--check) || { echo "run make fmt"; exit 1; }
-	@$(GO_TEST) -run '^Test(Style|LinesFitOnAScreen)$$' .
+	@$(GO_TEST) -run '^Test(Style|LinesFitOnAScreen)$$' ./test
 	@$(GO) vet ./...
 	@$(GO) tool staticcheck ./...
 

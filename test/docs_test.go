@@ -1,4 +1,4 @@
-package main_test
+package test
 
 import (
 	"bytes"
@@ -119,7 +119,7 @@ func readRepository(files fs.FS) (repository, error) {
 		}
 
 		repo[name] = document{}
-		hasBrokenExamples := name == "docs_test.go"
+		hasBrokenExamples := name == "test/docs_test.go"
 		if !entry.Type().IsRegular() || hasBrokenExamples {
 			return nil
 		}

@@ -1,4 +1,4 @@
-package main_test
+package test
 
 import (
 	"go/ast"
@@ -125,7 +125,7 @@ func TestFilesAreOpenedSafely(t *testing.T) {
 		}
 		for _, u := range pathUses(t, f.name, nil, functions) {
 			if !slices.ContainsFunc(trusted, u.isIn) {
-				t.Errorf("%s:%d: %s follows symbolic links: use internal/safefs, or add %s:%s to trustedPaths in safe_paths_test.go "+
+				t.Errorf("%s:%d: %s follows symbolic links: use internal/safefs, or add %s:%s to trustedPaths in test/safe_paths_test.go "+
 					"if no user, image or container can influence the path", f.name, u.line, u.name, f.name, u.function)
 			}
 		}

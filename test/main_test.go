@@ -1,0 +1,16 @@
+// Package test checks the rules that hold for the whole repository: its layers, its style and its documentation.
+package test
+
+import (
+	"log"
+	"os"
+	"testing"
+)
+
+// TestMain runs the tests in the repository's root.
+func TestMain(m *testing.M) {
+	if err := os.Chdir(".."); err != nil {
+		log.Fatal(err)
+	}
+	m.Run()
+}
