@@ -1,13 +1,9 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
 	"net/http"
-	"os"
-	"slices"
 	"strconv"
-	"strings"
 	"time"
 )
 
@@ -15,14 +11,17 @@ import (
 type instance struct {
 	name, index, guid, port string
 
-	start  time.Time
-	exit   chan int // receives the exit code of /exit
-	faults *faults
+	start     time.Time
+	exit      chan int // receives the exit code of /exit
+	faults    *faults
+	guestbook *guestbook
 }
 
 func (in instance) handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/{$}", in.greet)
+	mux.HandleFunc("GET /guestbook", in.readGuestbook)
+	mux.Handle("POST /guestbook", http.NewCrossOriginProtection().Handler(http.HandlerFunc(in.signGuestbook)))
 	mux.HandleFunc("/index", textHandler(in.index))
 	mux.HandleFunc("/port", textHandler(in.port))
 	mux.HandleFunc("/env", envHandler)
@@ -32,6 +31,12 @@ func (in instance) handler() http.Handler {
 }
 
 func (in instance) greet(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Vary", "Accept")
+	if fromBrowser(r) {
+		in.showPage(w, r, http.StatusOK, nil)
+		return
+	}
+
 	fmt.Fprintf(w, "Hello from %s!\n\nThis is instance %s (%s).\nIt has been up for %v.\n",
 		in.name, in.index, in.guid, time.Since(in.start).Round(time.Second))
 }
@@ -60,25 +65,6 @@ func (in instance) exitHandler(w http.ResponseWriter, r *http.Request) {
 // textHandler responds with one line of text.
 func textHandler(text string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) { fmt.Fprintln(w, text) }
-}
-
-func envHandler(w http.ResponseWriter, r *http.Request) {
-	all := os.Environ()
-	slices.Sort(all)
-	if asJSON, _ := strconv.ParseBool(r.FormValue("json")); !asJSON {
-		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-		fmt.Fprintln(w, strings.Join(all, "\n"))
-		return
-	}
-
-	m := map[string]string{}
-	for _, kv := range all {
-		name, value, _ := strings.Cut(kv, "=")
-		m[name] = value
-	}
-
-	w.Header().Set("Content-Type", "application/json")
-	json.NewEncoder(w).Encode(m)
 }
 
 // printRequests logs each request when it is finished, except health checks.

@@ -1,10 +1,11 @@
 // Command hello is the sample app: a small web server that says which instance responds, and so makes load balancing,
-// restarts and logs visible.
+// restarts and logs visible. Its guestbook does the same for volumes and forks.
 //
-//	/          greeting
+//	/          greeting; a browser also gets the guestbook
+//	/guestbook the entries, which are kept in /data if it exists; POST name and message to add one
 //	/index     the index of the instance
 //	/port      the listening port
-//	/env       the environment, NAME=value a line; ?json=true as JSON
+//	/env       the environment with secrets masked, NAME=value a line; ?json=true as JSON
 //	/exit      responds and exits with code 1, or ?code=N
 //	/healthz   health check: ok, or 503 between ?set=false and ?set=true
 //	/ready     readiness check, likewise
@@ -15,7 +16,7 @@
 //	/fill?mb=N  writes a file of this size
 //	/fork       starts a fork bomb
 //
-// `hello task` runs as a task instead: see hello task -h.
+// `hello task` runs as a task instead: see hello task -h. `hello erase` empties the guestbook.
 //
 // With IGNORE_TERM=1 in the environment, hello ignores SIGTERM.
 package main
@@ -36,10 +37,17 @@ import (
 // stopGrace is how long open requests may take when the app stops.
 const stopGrace = 5 * time.Second
 
+// unknownGUID stands in for the GUID if the environment has none.
+const unknownGUID = "unknown"
+
 func main() {
 	if len(os.Args) == 2 && os.Args[1] == "fork" {
 		forkBomb()
 	}
+	if len(os.Args) == 2 && os.Args[1] == "erase" {
+		os.Exit(runErase(openGuestbook(volumePath), os.Stdout, os.Stderr))
+	}
+
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 
@@ -64,13 +72,14 @@ func fromEnv(getenv func(string) string) instance {
 	}
 
 	h := instance{
-		name:   "hello",
-		index:  or("INSTANCE_INDEX", "CF_INSTANCE_INDEX"),
-		guid:   or("INSTANCE_GUID", "CF_INSTANCE_GUID"),
-		port:   or("PORT"),
-		start:  time.Now(),
-		exit:   make(chan int, 1),
-		faults: &faults{},
+		name:      "hello",
+		index:     or("INSTANCE_INDEX", "CF_INSTANCE_INDEX"),
+		guid:      or("INSTANCE_GUID", "CF_INSTANCE_GUID"),
+		port:      or("PORT"),
+		start:     time.Now(),
+		exit:      make(chan int, 1),
+		faults:    &faults{},
+		guestbook: openGuestbook(volumePath),
 	}
 
 	var vcap struct {
@@ -83,7 +92,7 @@ func fromEnv(getenv func(string) string) instance {
 		h.index = "0"
 	}
 	if h.guid == "" {
-		h.guid = "unknown"
+		h.guid = unknownGUID
 	}
 	if h.port == "" {
 		h.port = "8080"

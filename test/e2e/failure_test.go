@@ -1,13 +1,13 @@
 package e2e
 
 import (
-	"bytes"
 	"crypto/tls"
 	"encoding/json"
 	"io"
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -193,22 +193,31 @@ func TestSecretsStayHidden(t *testing.T) {
 		}
 	}
 
-	if body := h.mustGet("hello."+domain, "/env"); !strings.Contains(body, "PASSWORD="+secret) {
-		t.Errorf("the app did not get its secret: %s", body)
+	has(t, h.mustGet("hello."+domain, "/env"), "PASSWORD=********\n")
+
+	guid := guids(h.status("hello"))[0]
+	hasSecret := func(environ string) bool {
+		return strings.Contains(environ, "INSTANCE_GUID="+guid) && strings.Contains(environ, "PASSWORD="+secret)
+	}
+	if !slices.ContainsFunc(procFiles(t, "environ"), hasSecret) {
+		t.Error("the app did not get its secret")
 	}
 }
 
 // processes returns the command lines of all processes.
-func processes(t *testing.T) string {
-	files, err := filepath.Glob("/proc/[0-9]*/cmdline")
+func processes(t *testing.T) string { return strings.Join(procFiles(t, "cmdline"), "") }
+
+// procFiles returns the content of /proc/PID/name for each process.
+func procFiles(t *testing.T, name string) []string {
+	files, err := filepath.Glob("/proc/[0-9]*/" + name)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	var all bytes.Buffer
+	var all []string
 	for _, f := range files {
 		b, _ := os.ReadFile(f) // it may have ended
-		all.Write(b)
+		all = append(all, string(b))
 	}
-	return all.String()
+	return all
 }

@@ -1,0 +1,93 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os"
+	"reflect"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// masked stands for a secret of any length.
+const masked = "********"
+
+var (
+	secretName = regexp.MustCompile(`(?i)pass|secret|token|key|credential|private|auth|salt|signature|cookie|webhook|dsn|_pwd?(_|$)`)
+
+	// The password ends at the last @ before the query, because people forget to escape the ones inside it.
+	urlPassword = regexp.MustCompile(`(://[^:/\[\s]*:)(?:[^/]*\?[^/]*|[^?]+)@`)
+
+	// These are in query strings, connection strings and command lines.
+	secretParameter = regexp.MustCompile(`(?i)((?:pwd|pass|passwd|password|secret|token|key|sig|signature)=)('[^']*'|"[^"]*"|[^&;\s]+)`)
+)
+
+func envHandler(w http.ResponseWriter, r *http.Request) {
+	var lines []string
+	values := map[string]string{}
+	for _, kv := range slices.Sorted(slices.Values(os.Environ())) {
+		name, value, _ := strings.Cut(kv, "=")
+		values[name] = mask(value, secretName.MatchString(name))
+		lines = append(lines, name+"="+values[name])
+	}
+
+	if asJSON, _ := strconv.ParseBool(r.FormValue("json")); asJSON {
+		w.Header().Set("Content-Type", "application/json")
+		json.NewEncoder(w).Encode(values)
+		return
+	}
+
+	setPlainText(w)
+	fmt.Fprintln(w, strings.Join(lines, "\n"))
+}
+
+// mask hides the secrets in a value. If its name says that it's secret, that is all of it, unless it's a URL with a password.
+// An app isn't told which variables are secret, so a secret with an ordinary name and form stays visible.
+func mask(value string, secret bool) string {
+	var document any
+	isJSON := json.Unmarshal([]byte(value), &document) == nil
+	isLoginURL := !isJSON && !strings.ContainsAny(value, " \n") && urlPassword.MatchString(value)
+
+	switch {
+	case secret && value != "" && !isLoginURL:
+		return masked
+	case isJSON:
+		safe := maskJSON(document, false)
+		if reflect.DeepEqual(safe, document) {
+			return value
+		}
+		text, _ := json.Marshal(safe) // what was decoded can be encoded
+		return string(text)
+	}
+
+	value = urlPassword.ReplaceAllString(value, "${1}"+masked+"@")
+	return secretParameter.ReplaceAllString(value, "${1}"+masked)
+}
+
+// maskJSON returns a masked copy of a document. Everything below a secret name is secret, such as the credentials in VCAP_SERVICES.
+func maskJSON(document any, secret bool) any {
+	switch v := document.(type) {
+	case string:
+		return mask(v, secret)
+	case []any:
+		safe := []any{}
+		for _, item := range v {
+			safe = append(safe, maskJSON(item, secret))
+		}
+		return safe
+	case map[string]any:
+		safe := map[string]any{}
+		for name, item := range v {
+			safe[name] = maskJSON(item, secret || secretName.MatchString(name))
+		}
+		return safe
+	}
+
+	if secret {
+		return masked
+	}
+	return document
+}
