@@ -67,8 +67,7 @@ func count(st app.Status, state app.State) (n int) {
 	return n
 }
 
-// TestLifeOnOneMachine is the story of the README's first page, and of what
-// may go wrong on it.
+// TestLifeOnOneMachine follows an app from its creation to its removal, through crashes of an instance and of Lattice.
 func TestLifeOnOneMachine(t *testing.T) {
 	t.Parallel()
 	h := newLab(t, "one").host("one")

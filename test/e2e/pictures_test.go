@@ -13,13 +13,13 @@ import (
 	"time"
 )
 
-// TestPicturesOfTheDashboard runs the README's commands, deploys three more projects, and writes pictures of the dashboard to $PICTURES.
+// TestPicturesOfTheDashboard deploys the README's project and three more, and writes pictures of the dashboard to $PICTURES.
 func TestPicturesOfTheDashboard(t *testing.T) {
 	l := newLab(t, "lab-1", "browser")
 	h := l.host("lab-1")
 	h.up()
 	h.mirrorTutorialImages("postgres:18")
-	try(t, "../README.md", h.readersShell(h.readersHome(), "shop"))
+	try(t, readme, h.readersShell(h.readersHome(), "shop"), readmeVolume, readmeFork, readmeDatabase)
 
 	const web = "services:\n  web:\n    image: lattice/hello\n    mem_limit: 1g\n    ports: ['8080']\n"
 	for project, file := range map[string]string{
