@@ -28,12 +28,17 @@ const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src
 type file struct {
 	kind, tag string
 	body      []byte
-	small     func() []byte // compresses body at the first call, so that the brain's start doesn't wait for it
+	small     func() []byte // compresses body at the first call, so that other files don't wait for it
 }
 
 // Handler serves the dashboard. A path that isn't a file gets the main page, whose script chooses the view for the
 // address.
 func Handler() http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { serve(w, r, preparedFiles()) })
+}
+
+// preparedFiles returns the files by their URL paths. They're read at the first request, and shared by all handlers.
+var preparedFiles = sync.OnceValue(func() map[string]file {
 	all := map[string]file{}
 	err := fs.WalkDir(files, "static", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -46,8 +51,8 @@ func Handler() http.Handler {
 	if err != nil {
 		panic(err) // the files are in the binary
 	}
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { serve(w, r, all) })
-}
+	return all
+})
 
 func prepare(name string, body []byte) file {
 	sum := sha256.Sum256(body)
