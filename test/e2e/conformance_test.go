@@ -102,7 +102,7 @@ func runScenarios(t *testing.T, cells, jobs int, chosen func(scenario) bool) {
 func startSite(t *testing.T, cells int) string {
 	t.Helper()
 	began := time.Now()
-	site, err := os.MkdirTemp("", "lattice-site-")
+	site, err := os.MkdirTemp(testlab.TempDir(), "lattice-site-")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -31,7 +31,7 @@ type disk struct {
 // when the disk goes.
 func newDisk(t *testing.T, mb int) *disk {
 	t.Helper()
-	temp, err := os.MkdirTemp("", "lattice-disk-")
+	temp, err := os.MkdirTemp(testlab.TempDir(), "lattice-disk-")
 	if err != nil {
 		t.Fatal(err)
 	}

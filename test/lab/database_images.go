@@ -44,8 +44,9 @@ if [ ! -d /var/lib/mysql/mysql ]; then
 	user=${MARIADB_USER:-$MYSQL_USER} database=${MARIADB_DATABASE:-$MYSQL_DATABASE}
 	{
 		printf '%s;\n' 'CREATE DATABASE mysql' 'USE mysql' 'SET @auth_root_socket = NULL'
-		cd /usr/share/mysql
-		cat mysql_system_tables.sql mysql_performance_tables.sql mysql_system_tables_data.sql
+		for part in system_tables performance_tables system_tables_data; do
+			cat /usr/share/mariadb/mariadb_$part.sql 2>/dev/null || cat /usr/share/mysql/mysql_$part.sql
+		done
 		printf "DELETE FROM %s WHERE host <> 'localhost';\n" global_priv proxies_priv
 		echo "FLUSH PRIVILEGES;"
 		echo "ALTER USER root@localhost IDENTIFIED BY '${MARIADB_ROOT_PASSWORD:-$MYSQL_ROOT_PASSWORD}';"
@@ -81,7 +82,7 @@ func DatabaseImage(server string) (v1.Image, error) {
 	case "mariadbd":
 		h.user = "mysql"
 		h.programs = append(h.programs, "/usr/bin/mariadb", "/usr/bin/mariadb-dump", "/usr/bin/mariadb-admin")
-		h.trees = []string{"/usr/share/mysql"}
+		h.trees = existing("/usr/share/mariadb", "/usr/share/mysql") // Debian 13 and 12
 		h.serve(mariaDBEntrypoint, "3306", "/var/lib/mysql", "MARIADB_VERSION=1:"+version)
 	default:
 		h.programs = append(h.programs, bin+h.user+"-cli")

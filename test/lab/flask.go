@@ -40,9 +40,10 @@ func FlaskImage() (v1.Image, error) {
 	library := "/usr/lib/" + filepath.Base(python)
 	modules, _ := filepath.Glob(library + "/lib-dynload/*.so")
 	trees := []string{library}
-	for _, name := range strings.Fields("click flask gunicorn itsdangerous jinja2 markupsafe pkg_resources psycopg2 werkzeug") {
+	for _, name := range strings.Fields("click flask gunicorn itsdangerous jinja2 markupsafe psycopg2 werkzeug") {
 		trees = append(trees, packages+name)
 	}
+	trees = append(trees, existing(packages+"blinker", packages+"packaging", packages+"pkg_resources", packages+"werkzeug-*")...)
 
 	return hostImage{
 		config:   v1.Config{Env: []string{"PATH=/bin"}},

@@ -38,7 +38,8 @@ func (h *Host) SetCable(in bool) error {
 }
 
 // Command returns a command that runs in the host's network, with lattice's directories in the environment. Once
-// started, the process is the program itself and not a wrapper.
+// started, the process is the program itself and not a wrapper. LATTICE_CLI_HOME also keeps lattice from logging in the
+// user who has started the tests with sudo.
 func (h *Host) Command(name string, args ...string) *exec.Cmd {
 	cmd := exec.Command("nsenter", append([]string{"--net=/run/netns/" + h.Namespace, name}, args...)...)
 	cmd.Env = append(os.Environ(), "LATTICE_DATA_DIR="+h.Data, "LATTICE_CLI_HOME="+h.Home, "LATTICE_CELL_ID="+h.Name, "NO_COLOR=1")

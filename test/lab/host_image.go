@@ -33,6 +33,15 @@ type hostImage struct {
 	user     string            // the name of the user and the group 999; empty: postgres
 }
 
+// existing returns the paths that match any of the patterns, for files that only some versions of Debian have.
+func existing(patterns ...string) (paths []string) {
+	for _, pattern := range patterns {
+		matches, _ := filepath.Glob(pattern) // the patterns are valid
+		paths = append(paths, matches...)
+	}
+	return paths
+}
+
 func (h hostImage) build() (v1.Image, error) {
 	var packed bytes.Buffer
 	z, _ := gzip.NewWriterLevel(&packed, gzip.BestSpeed)

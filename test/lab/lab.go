@@ -7,6 +7,7 @@ package lab
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -31,9 +32,12 @@ type Lab struct {
 	ends  []func() error // the cleanups that Close runs, last first
 }
 
+// TempDir returns the directory for large temporary files: $TMPDIR, or /var/tmp. On many systems, /tmp is in memory, and too small.
+func TempDir() string { return cmp.Or(os.Getenv("TMPDIR"), "/var/tmp") }
+
 // New makes a lab without hosts.
 func New() (*Lab, error) {
-	dir, err := os.MkdirTemp("", "lattice-lab-")
+	dir, err := os.MkdirTemp(TempDir(), "lattice-lab-")
 	if err != nil {
 		return nil, err
 	}

@@ -77,7 +77,8 @@ func (m *Machine) enter(dir string, args ...string) *exec.Cmd {
 // bootScript is process 1 of a machine. The script first drops the inherited copies of other tests' mounts, which would
 // keep their disks busy.
 const bootScript = `
-cut -d' ' -f2 /proc/mounts | grep -E "^(/run/(netns|lattice)|$(dirname "$0")/(lattice|Test))" | sort -r | xargs -r umount -lc || true
+cut -d' ' -f2 /proc/mounts | grep -E "^(/run/(netns|lattice)|(/tmp|$(dirname "$0"))/(lattice|Test))" |
+	sort -r | xargs -r umount -lc || true
 mkdir -p -m 777 "$1"
 mount --bind "$1" "$0/srv"
 [ ! -e "$LATTICE_DATA_DIR.ext4" ] || mount -o loop,noinit_itable "$LATTICE_DATA_DIR.ext4" "$LATTICE_DATA_DIR"
