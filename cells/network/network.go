@@ -108,7 +108,11 @@ func Open(cfg Config) (*Network, error) {
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create network state directory: %w", err)
 	}
+	return openHere(cfg)
+}
 
+// openHere returns a Network for the network namespace of the calling thread.
+func openHere(cfg Config) (*Network, error) {
 	home, err := os.Stat("/proc/thread-self/ns/net")
 	if err != nil {
 		return nil, fmt.Errorf("find network namespace of the host: %w", err)

@@ -2,8 +2,8 @@
 // API reports. Each check returns an app.Finding that describes the problem and the fix, or says that the check
 // couldn't run.
 //
-// Checks change nothing. Features that can only be tested by trial, such as overlay mounts, are tried in a separate
-// mount namespace.
+// Checks change nothing. Features that can only be tested by trial, such as overlay mounts, are tried in separate
+// namespaces. Cell is the part of Host that 'lattice up', 'cell' and 'install' run before they change anything.
 package doctor
 
 import (

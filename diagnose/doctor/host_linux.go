@@ -1,12 +1,10 @@
 package doctor
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strconv"
 	"strings"
 
@@ -17,10 +15,8 @@ import (
 
 // Host checks this machine.
 func Host(ctx context.Context, cfg HostConfig) []app.Finding {
-	fs := []app.Finding{checkLattice(cfg), checkUser(), checkKernel()}
-	fs = append(fs, checkCgroups()...)
-	fs = append(fs, checkOverlay(cfg.DataDir), checkUserNamespaces(ctx),
-		checkSeccomp(), checkAppArmor(), checkNftables(), checkForwarding(cfg))
+	fs := append([]app.Finding{checkLattice(cfg), checkKernel()}, Cell()...)
+	fs = append(fs, checkOverlay(cfg.DataDir), checkAppArmor(), checkForwarding(cfg))
 	fs = append(fs, OwnFirewall("firewall", cfg.Firewall)...)
 	for _, l := range cfg.Listen {
 		fs = append(fs, checkPort(l, cfg.PID))
@@ -58,13 +54,6 @@ func checkLattice(cfg HostConfig) app.Finding {
 	return ok("lattice", "is running as process %d with the data directory %s", cfg.PID, cfg.DataDir)
 }
 
-func checkUser() app.Finding {
-	if os.Geteuid() != 0 {
-		return broken("user", "run this and lattice as root: sudo lattice …", "not root: a cell can't run, and some checks were skipped")
-	}
-	return ok("user", "running as root")
-}
-
 // checkKernel compares the kernel's version with the oldest version that has all the features that Lattice takes for
 // granted.
 func checkKernel() app.Finding {
@@ -82,74 +71,6 @@ func checkKernel() app.Finding {
 		return warning("kernel", "install version 5.4 or newer", "Linux %s is older than any version lattice is tested with", release)
 	}
 	return ok("kernel", "Linux %s", release)
-}
-
-const cgroupMount = "/sys/fs/cgroup"
-
-// checkCgroups checks that the controllers that limit instances are available.
-func checkCgroups() []app.Finding {
-	version, have, err := cgroupControllers()
-	if err != nil {
-		return []app.Finding{broken("cgroups", "mount them; systemd does, otherwise run: mount -t cgroup2 none "+cgroupMount,
-			"control groups are unavailable: %v", err)}
-	}
-
-	var missing []string
-	for _, c := range []string{"cpu", "memory", "pids"} {
-		if !have[c] {
-			missing = append(missing, c)
-		}
-	}
-	if len(missing) > 0 {
-		return []app.Finding{broken("cgroups", "enable them on the kernel command line, such as cgroup_enable=memory",
-			"version %d without the controllers %s: instances can't be limited", version, strings.Join(missing, ", "))}
-	}
-
-	fs := []app.Finding{ok("cgroups", "version %d with cpu, memory and pids", version)}
-	if version == 1 {
-		if _, err := os.Stat(filepath.Join(cgroupMount, "memory", "memory.memsw.limit_in_bytes")); err != nil {
-			fs = append(fs, warning("swap limit", "add swapaccount=1 to the kernel command line, or turn swap off",
-				"the kernel does not account for swap: instances can exceed their memory limit by using it"))
-		}
-	}
-	return fs
-}
-
-// cgroupControllers returns the version of cgroups (1 or 2) and the enabled controllers.
-func cgroupControllers() (version int, have map[string]bool, err error) {
-	have = map[string]bool{}
-	var st unix.Statfs_t
-	if err := unix.Statfs(cgroupMount, &st); err != nil {
-		return 0, nil, err
-	}
-
-	if st.Type == unix.CGROUP2_SUPER_MAGIC {
-		data, err := os.ReadFile(filepath.Join(cgroupMount, "cgroup.controllers"))
-		for _, name := range strings.Fields(string(data)) {
-			have[name] = true
-		}
-		return 2, have, err
-	}
-
-	mounts, err := os.Open("/proc/self/mountinfo")
-	if err != nil {
-		return 0, nil, err
-	}
-	defer mounts.Close()
-
-	for lines := bufio.NewScanner(mounts); lines.Scan(); {
-		_, about, _ := strings.Cut(lines.Text(), " - ")
-		if f := strings.Fields(about); len(f) == 3 && f[0] == "cgroup" {
-			for name := range strings.SplitSeq(f[2], ",") {
-				have[name] = true
-			}
-		}
-	}
-
-	if len(have) == 0 {
-		return 0, nil, fmt.Errorf("nothing is mounted at %s", cgroupMount)
-	}
-	return 1, have, nil
 }
 
 func checkSeccomp() app.Finding {
