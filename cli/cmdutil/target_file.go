@@ -34,6 +34,8 @@ type Target struct {
 	Project string `json:"project,omitempty"` // the project for unqualified names; see Streams.CurrentProject
 
 	Deployed map[string]string `json:"deployed,omitempty"` // NAME.PROJECT as which 'ltc deploy' last deployed a directory, by its path
+
+	SudoDigest string `json:"sudo_digest,omitempty"` // identifies the token that package sudouser saved; empty: the user made the target
 }
 
 // SetProject sets the project of t. The default project is stored as "".
@@ -168,6 +170,30 @@ func SaveTargets(ts targetConfig) error {
 	if err := writeSecret(path, append(data, '\n')); err != nil {
 		return Fail(ExitFile, fmt.Errorf("save the target: %w", err))
 	}
+	return nil
+}
+
+// ForgetTargets removes the targets that match from the target file, and the file if no other target is left.
+func ForgetTargets(matches func(Target) bool) error {
+	ts, err := LoadTargets()
+	if err != nil {
+		return err
+	}
+
+	maps.DeleteFunc(ts.Targets, func(_ string, t Target) bool { return matches(t) })
+	if len(ts.Targets) > 0 {
+		return SaveTargets(ts)
+	}
+
+	path, err := TargetPath()
+	if err != nil {
+		return err
+	}
+	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+
+	_ = os.Remove(filepath.Dir(path)) // fails if there are other files
 	return nil
 }
 

@@ -18,6 +18,7 @@ import (
 
 	"lattice/app"
 	"lattice/cli/cmdutil"
+	"lattice/cli/sudouser"
 	"lattice/node/brain"
 	"lattice/node/cell"
 	"lattice/node/config"
@@ -34,7 +35,8 @@ func newInstall(st *cmdutil.Streams) *cobra.Command {
 ` + install.Binary + `, a hardened unit, and the settings in
 ` + install.ConfigFile + `. Flags are saved there. It also installs the packages
 btrfs-progs and restic, for snapshots, copies and backups of volumes, and on a brain git, for
-deploys from Git. If that fails, everything else works.
+deploys from Git. If that fails, everything else works. On a brain, it logs in root and the user
+who has called sudo.
 
 Running the same command again changes nothing. Running it from a newer binary
 upgrades Lattice while apps keep serving requests. '` + st.Program + ` uninstall' removes it.`,
@@ -85,6 +87,7 @@ func newInstallOf(st *cmdutil.Streams, role, short string, flags func(*pflag.Fla
 			return cmdutil.UsageError(cmd, "--open and --nodes need --firewall")
 		}
 
+		sudouser.LeaveHome()
 		i := installCmd{st: st, role: role, flags: f}
 		if err := i.read(cmd); err != nil {
 			return err
@@ -286,6 +289,11 @@ func (i *installCmd) run(ctx context.Context) error {
 		return app.Invalid(
 			"Lattice was started by hand and is running (process %d): stop it with `lattice down` first; its apps return with the service", pid)
 	}
+	if i.role != install.RoleBrain {
+		if err := checkMachine(i.st); err != nil {
+			return err
+		}
+	}
 
 	if !i.flags.noPackages {
 		if err := i.plan.InstallPackages(ctx, i.st.Info); err != nil {
@@ -306,7 +314,7 @@ func (i *installCmd) run(ctx context.Context) error {
 	return i.printSummary(ctx)
 }
 
-// printSummary points root's client at the brain and prints addresses and paths.
+// printSummary logs in to the brain, and prints addresses and paths.
 func (i *installCmd) printSummary(ctx context.Context) error {
 	what := map[string]string{install.RoleBrain: "brain", install.RoleCell: "cell " + i.cell.ID, install.RoleUp: "brain and cell"}[i.role]
 	removed := i.role != install.RoleCell && brain.IsRemoved(i.common)
@@ -325,7 +333,7 @@ func (i *installCmd) printSummary(ctx context.Context) error {
 			return err
 		}
 
-		to := cmdutil.Target{URL: r.LocalAPI, Token: r.Token, CA: r.CA, Domain: r.Domain}
+		to := localTarget(r)
 		b, err := cmdutil.Dial(to)
 		if err != nil {
 			return err
@@ -335,7 +343,7 @@ func (i *installCmd) printSummary(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("connect to the brain: %w", err)
 		}
-		if err := errors.Join(cmdutil.SaveTarget(cmdutil.DefaultTarget, to), install.SaveClientAccess(r.Token, r.CA)); err != nil {
+		if err := errors.Join(logIn(ctx, i.st, to), install.SaveClientAccess(r.Token, r.CA)); err != nil {
 			return err
 		}
 

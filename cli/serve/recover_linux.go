@@ -104,9 +104,7 @@ func recoverBrain(ctx context.Context, st *cmdutil.Streams, cfg config.BrainConf
 	if err != nil {
 		return err
 	}
-
-	to := cmdutil.Target{URL: r.LocalAPI, Token: r.Token, CA: r.CA, Domain: r.Domain}
-	return errors.Join(cmdutil.SaveTarget(cmdutil.DefaultTarget, to), install.SaveClientAccess(r.Token, r.CA))
+	return errors.Join(logIn(ctx, st, localTarget(r)), install.SaveClientAccess(r.Token, r.CA))
 }
 
 func printRecovery(st *cmdutil.Streams, r brain.Recovery, rotatedKeys bool, dir string) {

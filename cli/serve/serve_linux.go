@@ -18,6 +18,7 @@ import (
 	"lattice/cli/apps"
 	"lattice/cli/cluster"
 	"lattice/cli/cmdutil"
+	"lattice/cli/sudouser"
 	"lattice/node/brain"
 	"lattice/node/cell"
 	"lattice/node/config"
@@ -47,7 +48,8 @@ func newUp(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "up",
 		Short: "Start Lattice on this machine",
-		Long: `Start Lattice on this machine: a brain and a cell in one process.
+		Long: `Start Lattice on this machine: a brain and a cell in one process. It needs root, and first checks
+that containers can run here. It logs in root and the user who has called sudo.
 
 Containers keep running when the process stops, and it picks them up again when it restarts.
 'lattice down' stops everything. Other machines join with 'lattice cell'.
@@ -71,9 +73,22 @@ cell of that cluster, its apps keep running.`,
 		if err != nil {
 			return err
 		}
-		if changed, err := changeRunning(cmd, st, cfg.Brain, f.detach); err != nil || (changed && !sample) {
+
+		sudouser.LeaveHome()
+		changed, err := changeRunning(cmd, st, cfg.Brain, f.detach)
+		if err != nil {
 			return err
 		}
+
+		if run.LockOwner(cfg.Brain.DataDir) == 0 {
+			err = checkMachine(st)
+		} else if changed || f.detach {
+			logInToRunning(cmd.Context(), st, cfg.Brain)
+		}
+		if err != nil || (changed && !sample) {
+			return err
+		}
+
 		if f.detach {
 			if err := detach(cmd.Context(), st, cfg.Brain.Common, pipedToken(cfg.Brain), "--detach", "-d", "--sample"); err != nil || !sample {
 				return err
@@ -117,6 +132,10 @@ cluster, and takes its settings. Of three brains, any one may fail.`,
 			return err
 		}
 		if f.detach {
+			if run.LockOwner(cfg.DataDir) != 0 {
+				sudouser.LeaveHome()
+				logInToRunning(cmd.Context(), st, cfg)
+			}
 			return detach(cmd.Context(), st, cfg.Common, pipedToken(cfg), "--detach", "-d")
 		}
 
@@ -154,6 +173,9 @@ there. It exchanges the token for a certificate, so later starts need neither.`,
 		cfg, err := config.Cell(cmd.Flags(), f.file)
 		if err == nil && f.detach {
 			err = checkSameFlags(cmd, cfg.Common, nil)
+		}
+		if err == nil {
+			err = checkMachine(st)
 		}
 		if err != nil {
 			return err
@@ -239,7 +261,7 @@ func printReady(cmd *cobra.Command, st *cmdutil.Streams) func(brain.Ready) {
 
 		var unset error
 		if !r.Service {
-			unset = cmdutil.SaveTarget(cmdutil.DefaultTarget, cmdutil.Target{URL: r.API, Token: r.Token, CA: r.CA, Domain: r.Domain})
+			unset = logIn(cmd.Context(), st, cmdutil.Target{URL: r.API, Token: r.Token, CA: r.CA, Domain: r.Domain})
 		}
 
 		st.Success(r.API, "Lattice is ready (%s)", r.Roles)
@@ -340,7 +362,11 @@ remembered, and '` + st.Program + ` up' starts them again, unless --delete-data 
 		common := cfg.Brain.Common
 		common.LogLevel = max(common.LogLevel, slog.LevelWarn)
 		note := brainsNote(common)
-		if err := cell.Down(context.WithoutCancel(cmd.Context()), common, deleteData, logger(common), st.Info); err != nil {
+		err = cell.Down(context.WithoutCancel(cmd.Context()), common, deleteData, logger(common), st.Info)
+		if errors.Is(err, os.ErrPermission) && os.Geteuid() != 0 {
+			return &cmdutil.Failure{Code: cmdutil.ExitFailed, Err: err, Hint: "run the same command with sudo"}
+		}
+		if err != nil {
 			return err
 		}
 

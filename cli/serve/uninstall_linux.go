@@ -2,8 +2,6 @@ package serve
 
 import (
 	"context"
-	"errors"
-	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -64,7 +62,7 @@ func uninstall(ctx context.Context, st *cmdutil.Streams, deleteData bool) error 
 	if err := cell.Down(ctx, common, deleteData, logger(common), st.Info); err != nil {
 		return err
 	}
-	if err := errors.Join(forgetTarget(offer.LocalAPI), forgetTarget(offer.API)); err != nil { // older installations have the second
+	if err := forgetTargets(ctx, st, offer); err != nil {
 		return err
 	}
 
@@ -80,34 +78,5 @@ func uninstall(ctx context.Context, st *cmdutil.Streams, deleteData bool) error 
 	if note != "" {
 		st.Info("%s", note)
 	}
-	return nil
-}
-
-// forgetTarget removes the brain at url from the target file, and the file if no other
-// target is left.
-func forgetTarget(url string) error {
-	ts, err := cmdutil.LoadTargets()
-	if err != nil || url == "" {
-		return err
-	}
-
-	for name, t := range ts.Targets {
-		if t.URL == url {
-			delete(ts.Targets, name)
-		}
-	}
-
-	path, err := cmdutil.TargetPath()
-	if err != nil {
-		return err
-	}
-	if len(ts.Targets) > 0 {
-		return cmdutil.SaveTargets(ts)
-	}
-	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-
-	_ = os.Remove(filepath.Dir(path)) // fails if there are other files
 	return nil
 }

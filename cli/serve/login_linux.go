@@ -1,0 +1,91 @@
+package serve
+
+import (
+	"context"
+
+	"lattice/cli/cmdutil"
+	"lattice/cli/sudouser"
+	"lattice/node/brain"
+	"lattice/node/config"
+)
+
+// logIn makes t the target of this process's user, and of the user who has called sudo. Only a failure of the first is an error.
+func logIn(ctx context.Context, st *cmdutil.Streams, t cmdutil.Target) error {
+	if u := sudouser.Find(); u != nil {
+		previous, err := u.LogIn(ctx, t)
+		printLogin(st, u, previous, err)
+	}
+
+	sudouser.LeaveHome()
+	return cmdutil.SaveTarget(cmdutil.DefaultTarget, t)
+}
+
+// logInToRunning logs the user who has called sudo in to the brain that is already running on this machine, if there are both.
+func logInToRunning(ctx context.Context, st *cmdutil.Streams, cfg config.BrainConfig) {
+	u := sudouser.Find()
+	if u == nil {
+		return
+	}
+
+	r, err := brain.Access(cfg)
+	if err == nil && r.Token == "" {
+		return
+	}
+
+	var previous string
+	t := localTarget(r)
+	if err == nil {
+		err = checkResponds(ctx, t) // it may have been started with another --api
+	}
+	if err == nil {
+		previous, err = u.LogIn(ctx, t)
+	}
+	printLogin(st, u, previous, err)
+}
+
+// localTarget returns the target for a result of brain.Access.
+func localTarget(r brain.Ready) cmdutil.Target {
+	return cmdutil.Target{URL: r.LocalAPI, Token: r.Token, CA: r.CA, Domain: r.Domain}
+}
+
+func checkResponds(ctx context.Context, t cmdutil.Target) error {
+	c, err := cmdutil.Dial(t)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+
+	_, err = c.Info(ctx)
+	return err
+}
+
+func printLogin(st *cmdutil.Streams, u *sudouser.User, previous string, err error) {
+	ltc := cmdutil.ClientProgram()
+	if err != nil {
+		st.Warn("could not log in %s: %s. Run %s with sudo, or fix that and start or install Lattice again.",
+			u.Name, st.Err.Sanitize(err.Error()), ltc)
+		return
+	}
+
+	st.Info("Logged in %s as admin, so %s works without sudo.", u.Name, ltc)
+	if previous != "" {
+		st.Info("The previous target is kept: '%s target use %s' switches back to it.", ltc, st.Err.Sanitize(previous))
+	}
+}
+
+// forgetTargets removes the brain of this machine from the target files that logIn has written. r is a result of brain.Access.
+func forgetTargets(ctx context.Context, st *cmdutil.Streams, r brain.Ready) error {
+	if r.LocalAPI == "" {
+		return nil
+	}
+	if u := sudouser.Find(); u != nil {
+		if err := u.Forget(ctx, r.LocalAPI); err != nil {
+			st.Warn("could not remove the target of %s: %s", u.Name, st.Err.Sanitize(err.Error()))
+		}
+	}
+
+	sudouser.LeaveHome()
+	return cmdutil.ForgetTargets(func(t cmdutil.Target) bool {
+		return t.URL == r.LocalAPI || t.URL == r.API // older installations have the second
+	})
+}
