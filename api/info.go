@@ -16,7 +16,7 @@ type Info struct {
 	DashboardURL    string   `json:"dashboard_url,omitempty"`    // has a certificate from ACME or a file; empty: there is none
 	RouterAddresses []string `json:"router_addresses,omitempty"` // the IP addresses that the host names of apps should resolve to
 
-	// Protocol is the protocol number of the brain's version. Version 0.2.0 omits this field.
+	// Protocol is the protocol number of the brain's version.
 	Protocol app.PeerProtocol `json:"protocol,omitempty"`
 
 	// ReservedPorts lists the ports that TCP and UDP routes can't have, with the purpose of each.

@@ -7094,7 +7094,7 @@ components:
           description: freeze, stop or never; defaults to the project's mode, or else freeze.
           $ref: '#/components/schemas/SleepMode'
         sleep_in_file:
-          description: '`sleep_in_file` is set if version 0.2.0 took the sleep settings from a file. It only matters without `App.declared`.'
+          description: '`sleep_in_file` means that the sleep settings came from a file. It is only read for an app without `App.declared`.'
           type: boolean
         pre_snapshot:
           description: '`pre_snapshot` lists the hooks that run in order in each running container before a snapshot or a backup of its data, so that the app can write out what it only has in memory. They don''t run for the copies on other cells.'
@@ -7344,7 +7344,7 @@ components:
           type: array
           items: {$ref: '#/components/schemas/AssignedVolume'}
         changed_at:
-          description: '`changed_at` is when the app got its current revision. A cell keeps the first value that it gets for an instance. It''s zero for tasks, and with version 0.2.0.'
+          description: '`changed_at` is when the app got its current revision. A cell keeps the first value that it gets for an instance. It''s zero for tasks, and in a cell''s record that was saved without it.'
           type: string
           format: date-time
         update: {$ref: '#/components/schemas/UpdateSnapshot'}
@@ -7591,7 +7591,7 @@ components:
           description: like `keep_daily`, for months.
           type: integer
         project_owned:
-          description: '`project_owned` means that an editor set the plan, so all editors of the project can change the plan and delete its backups. Other plans, including all plans from version 0.2.0, belong to the cluster and are managed only by admins. In both cases, the plan outlasts the user.'
+          description: '`project_owned` means that an editor set the plan, so all editors of the project can change the plan and delete its backups. Other plans belong to the cluster and are managed only by admins. In both cases, the plan outlasts the user.'
           type: boolean
         next_at:
           description: when the next backup is due.
@@ -8305,9 +8305,6 @@ components:
           description: why snapshots are unavailable, with advice.
           type: string
         host: {$ref: '#/components/schemas/HostResources'}
-        keeps_containers:
-          description: always true; only brains of Protocol2 read it.
-          type: boolean
         tunnel: {$ref: '#/components/schemas/Tunnel'}
         node: {$ref: '#/components/schemas/Node'}
         checksum:
@@ -8982,7 +8979,7 @@ components:
           description: freeze, stop or never; defaults to the project's mode, or else freeze.
           $ref: '#/components/schemas/SleepMode'
         sleep_in_file:
-          description: '`sleep_in_file` is set if version 0.2.0 took the sleep settings from a file. It only matters without `App.declared`.'
+          description: '`sleep_in_file` means that the sleep settings came from a file. It is only read for an app without `App.declared`.'
           type: boolean
         pre_snapshot:
           description: '`pre_snapshot` lists the hooks that run in order in each running container before a snapshot or a backup of its data, so that the app can write out what it only has in memory. They don''t run for the copies on other cells.'
@@ -9061,7 +9058,7 @@ components:
           type: array
           items: {type: string}
         estimated:
-          description: '`estimated` is set if version 0.2.0 made the last deploy, so that the record may include settings made by hand.'
+          description: '`estimated` is set if the last deploy left no record, so that this one may include settings made by hand.'
           type: boolean
         edition:
           description: '`edition` is a random text that changes when a deploy of files changes the Spec, apart from its image. A change of the project''s variables keeps it, and a rollback restores it. It is empty at first.'
@@ -9099,7 +9096,7 @@ components:
           description: the user whose rights the deploy has.
           type: string
         number:
-          description: counts the releases of the project from 1; 0 for a deploy of version 0.2.0.
+          description: counts the releases of the project from 1; 0 for a deploy that isn't a release.
           type: integer
         user_id:
           description: empty before users had IDs.
@@ -9339,7 +9336,7 @@ components:
       type: object
       properties:
         name:
-          description: as in `Volume.copy_of`; empty for a copy that version 0.2.0 has made.
+          description: as in `Volume.copy_of`; empty for a copy whose directory wasn't recorded.
           type: string
         file:
           description: the source is a regular file.
@@ -9788,7 +9785,7 @@ components:
           description: identifies `by`; set by the brain.
           $ref: '#/components/schemas/Owner'
         in_file:
-          description: '`in_file` is set if version 0.2.0 took the settings from a file. It only matters without `App.declared`.'
+          description: '`in_file` means that the settings came from a file. It is only read for an app without `App.declared`.'
           type: boolean
     FollowStatus:
       description: A FollowStatus is the brain's record of new versions of an app's image.
@@ -10528,7 +10525,7 @@ components:
           type: array
           items: {type: string}
         protocol:
-          description: '`protocol` is the protocol number of the brain''s version. `version` 0.2.0 omits this field.'
+          description: '`protocol` is the protocol number of the brain''s version.'
           $ref: '#/components/schemas/PeerProtocol'
         reserved_ports:
           description: '`reserved_ports` lists the ports that TCP and UDP routes can''t have, with the purpose of each.'
@@ -11138,7 +11135,7 @@ components:
           description: freeze, stop or never; defaults to the project's mode, or else freeze.
           $ref: '#/components/schemas/SleepMode'
         sleep_in_file:
-          description: '`sleep_in_file` is set if version 0.2.0 took the sleep settings from a file. It only matters without `App.declared`.'
+          description: '`sleep_in_file` means that the sleep settings came from a file. It is only read for an app without `App.declared`.'
           type: boolean
         pre_snapshot:
           description: '`pre_snapshot` lists the hooks that run in order in each running container before a snapshot or a backup of its data, so that the app can write out what it only has in memory. They don''t run for the copies on other cells.'
@@ -12053,7 +12050,7 @@ components:
       type: object
       properties:
         id:
-          description: of the user; empty in records of version 0.2.0, and if there is no user.
+          description: of the user; empty if only the name was stored, or if there is no user.
           type: string
         name:
           description: 'of the user; empty: the record has passed to `project`.'
@@ -12996,7 +12993,7 @@ components:
           description: The unique ID.
           type: string
         number:
-          description: 0 for a deploy of version 0.2.0.
+          description: 0 for a deploy that isn't a release.
           type: integer
         state: {$ref: '#/components/schemas/DeployState'}
         user:
@@ -15279,7 +15276,7 @@ components:
           description: '`of_fork` marks a value that a fork has in place of its parent''s. It also wins over the files and the shell.'
           type: boolean
         repository:
-          description: '`repository` is the URL of the repository for which version 0.2.0 has stored the value. Until it is set again, only that repository''s files get it, and not through env_file.'
+          description: '`repository` is the URL of the repository with which the value was stored, if any. Until it is set again, only that repository''s files get it, and not through env_file.'
           type: string
         from:
           description: 'of a remembered value: the HOST:DIRECTORY of the deploy.'
@@ -15334,7 +15331,7 @@ components:
           description: '`directory` is the directory with the files on the user''s machine. The client uploads the directory and sends the brain only `files`.'
           type: string
         copy_of:
-          description: '`copy_of` is the directory or file of a Compose project that the volume stands in for, such as ./data, ../data or ~/data. The brain records the copy in `Project.directories`. Empty for other volumes, and for apps deployed by version 0.2.0. For a host path that was turned into a volume, it is that path.'
+          description: '`copy_of` is the directory or file of a Compose project that the volume stands in for, such as ./data, ../data or ~/data. The brain records the copy in `Project.directories`. Empty for other volumes, and for copies whose directory wasn''t recorded. For a host path that was turned into a volume, it is that path.'
           type: string
         subpath:
           description: '`subpath` is an existing file or directory in the volume to mount, such as logs/web. If empty, the whole volume is mounted.'
@@ -15389,7 +15386,7 @@ components:
           description: '`project_owned` means that the backup was made by a plan of the project''s editors or, for an archive, by an editor.'
           type: boolean
         rights:
-          description: '`rights` is a digest of the grant with which a directory was mounted. It is empty in backups of version 0.2.0.'
+          description: '`rights` is a digest of the grant with which a directory was mounted. It is empty if the backup didn''t record that.'
           type: string
         archive_bytes:
           description: size of an archive.
@@ -15428,7 +15425,7 @@ components:
           description: like `keep_daily`, for months.
           type: integer
         project_owned:
-          description: '`project_owned` means that an editor set the plan, so all editors of the project can change the plan and delete its backups. Other plans, including all plans from version 0.2.0, belong to the cluster and are managed only by admins. In both cases, the plan outlasts the user.'
+          description: '`project_owned` means that an editor set the plan, so all editors of the project can change the plan and delete its backups. Other plans belong to the cluster and are managed only by admins. In both cases, the plan outlasts the user.'
           type: boolean
         next_at:
           description: when the next backup is due.

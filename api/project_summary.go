@@ -17,7 +17,7 @@ type ProjectSummary struct {
 // A ReleaseSummary identifies a release, and gives its result.
 type ReleaseSummary struct {
 	ID        string          `json:"id"`
-	Number    int             `json:"number,omitempty"` // 0 for a deploy of version 0.2.0
+	Number    int             `json:"number,omitempty"` // 0 for a deploy that isn't a release
 	State     app.DeployState `json:"state"`
 	User      string          `json:"user"` // who started the deploy
 	CreatedAt time.Time       `json:"created_at"`

@@ -186,7 +186,7 @@ type Scale struct {
 	// to never.
 	SleepAfter Duration  `json:"sleep_after,omitzero"`
 	SleepMode  SleepMode `json:"sleep_mode,omitempty"` // freeze, stop or never; defaults to the project's mode, or else freeze
-	// SleepInFile is set if version 0.2.0 took the sleep settings from a file. It only matters without App.Declared.
+	// SleepInFile means that the sleep settings came from a file. It is only read for an app without App.Declared.
 	SleepInFile bool `json:"sleep_in_file,omitempty"`
 
 	// PreSnapshot lists the hooks that run in order in each running container before a snapshot or a backup of its data, so

@@ -84,7 +84,7 @@ type VolumeBackupPlan struct {
 	// Fields below are set by the brain.
 
 	// ProjectOwned means that an editor set the plan, so all editors of the project can change the plan and delete its
-	// backups. Other plans, including all plans from version 0.2.0, belong to the cluster and are managed only by
+	// backups. Other plans belong to the cluster and are managed only by
 	// admins. In both cases, the plan outlasts the user.
 	ProjectOwned bool `json:"project_owned,omitempty"`
 

@@ -41,7 +41,7 @@ func TestPlanPathRestores(t *testing.T) {
 		"outer first":         {[]App{mounter("a", "/db/wal", "/db")}, "[a/db a/db/wal]"},
 		"reader and writer":   {[]App{mounter("b", "/db:ro"), mounter("b", "/db")}, "[b/db]"},
 		"second fire":         {[]App{mounter("new", "/conf:ro")}, "[a/conf:ro]"},
-		"version 0.2.0":       {[]App{mounter("a", "/old")}, "[a/old]"},
+		"no digest of rights": {[]App{mounter("a", "/old")}, "[a/old]"},
 		"same path twice":     {[]App{mounter("a", "/db"), mounter("b", "/db")}, "[a/db its place is taken"},
 		"another cell's data": {[]App{mounter("b", "/old"), mounter("a", "/old")}, "[it has no backup a/old]"},
 		"forged user":         {[]App{asRoot}, "other rights"},

@@ -93,7 +93,7 @@ func TestConflictingData(t *testing.T) {
 	}{
 		{"a rename", func(*app.App) {}, true},
 		{"the file has both", func(a *app.App) { a.DataPeers = append(a.DataPeers, "db.shop") }, false},
-		{"both are from 0.2.0", func(a *app.App) { a.DataPeers = nil }, false},
+		{"neither names its peers", func(a *app.App) { a.DataPeers = nil }, false},
 		{"overlap is allowed", func(a *app.App) { a.AllowOverlap = true }, false},
 		{"a one-off container", func(a *app.App) { a.Origin.OneOff = true }, false},
 		{"another set", func(a *app.App) { a.ApplySet = "tools" }, false},

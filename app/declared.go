@@ -13,7 +13,7 @@ type Declared struct {
 	// Variables lists the names in Env that came with a Dockerfile or with source for buildpacks, sorted.
 	Variables []string `json:"variables,omitempty"`
 
-	// Estimated is set if version 0.2.0 made the last deploy, so that the record may include settings made by hand.
+	// Estimated is set if the last deploy left no record, so that this one may include settings made by hand.
 	Estimated bool `json:"estimated,omitempty"`
 
 	// Edition is a random text that changes when a deploy of files changes the Spec, apart from its image. A change of the
@@ -50,7 +50,7 @@ func (a App) Blank() App {
 }
 
 // LastDeclared returns a.Declared, or an estimate if a has no record. An app that no file has described was made by hand.
-// Version 0.2.0 replaced nearly all settings at each deploy, so they count as the file's, except for routes, passwords
+// A deploy without a record replaced nearly all settings, so they count as the file's, except for routes, passwords
 // and the settings that it kept.
 func (a App) LastDeclared() Declared {
 	switch {

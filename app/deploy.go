@@ -16,7 +16,7 @@ type Deploy struct {
 	Trigger DeployTrigger `json:"trigger"` // how the deploy was started
 	User    string        `json:"user"`    // the user whose rights the deploy has
 
-	Number int    `json:"number,omitempty"`  // counts the releases of the project from 1; 0 for a deploy of version 0.2.0
+	Number int    `json:"number,omitempty"`  // counts the releases of the project from 1; 0 for a deploy that isn't a release
 	UserID string `json:"user_id,omitempty"` // empty before users had IDs
 
 	Repository string `json:"repository,omitempty"` // a URL without credentials, or the name that was pushed to
@@ -219,8 +219,8 @@ func (p Project) For(who Principal) Project {
 	return p.WithPermissions(more, nil)
 }
 
-// GrantFindings returns a warning for each permission that the apps of a followed repository use without a grant, as
-// version 0.2.0 allowed. The apps keep their access, but a commit couldn't add that access again.
+// GrantFindings returns a warning for each permission that the apps of a followed repository use without a grant.
+// The apps keep their access, but a commit couldn't add that access again.
 func (p Project) GrantFindings(repository string, apps []App) []Finding {
 	var all []Finding
 	for _, perm := range []Permission{PermissionPorts, PermissionPassthrough} {

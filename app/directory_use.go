@@ -10,7 +10,7 @@ import (
 // in a volume if copied. The record outlasts the service, so that a deploy finds the data after 'compose down' and from
 // another checkout.
 type DirectoryUse struct {
-	Name string `json:"name,omitempty"` // as in Volume.CopyOf; empty for a copy that version 0.2.0 has made
+	Name string `json:"name,omitempty"` // as in Volume.CopyOf; empty for a copy whose directory wasn't recorded
 	File bool   `json:"file,omitempty"` // the source is a regular file
 	Set  string `json:"set,omitempty"`  // see App.DirectorySet
 

@@ -49,7 +49,7 @@ type Follow struct {
 	By    string    `json:"by,omitempty"`
 	Since time.Time `json:"since,omitzero"` // when By set the updates up; set by the brain
 	Owner Owner     `json:"owner,omitzero"` // identifies By; set by the brain
-	// InFile is set if version 0.2.0 took the settings from a file. It only matters without App.Declared.
+	// InFile means that the settings came from a file. It is only read for an app without App.Declared.
 	InFile bool `json:"in_file,omitempty"`
 }
 
@@ -110,7 +110,7 @@ func (f Follow) OwnedLike(other Follow) Follow {
 	return f
 }
 
-// SetUpBy returns the owner of f, even for settings stored by version 0.2.0.
+// SetUpBy returns the owner of f, even if only their name was stored.
 func (f Follow) SetUpBy() Owner { return cmp.Or(f.Owner, Owner{Name: f.By}) }
 
 // FollowTags converts user input, which may also be true or false, to a value of Follow.Tags.

@@ -8,7 +8,7 @@ import (
 // An Owner identifies the Principal of a stored record. The owner's rights are looked up whenever the record acts. The
 // zero value means that an earlier version stored the record without an owner.
 type Owner struct {
-	ID   string `json:"id,omitempty"`   // of the user; empty in records of version 0.2.0, and if there is no user
+	ID   string `json:"id,omitempty"`   // of the user; empty if only the name was stored, or if there is no user
 	Name string `json:"name,omitempty"` // of the user; empty: the record has passed to Project
 
 	// Project, if set, limits the record to the rights of an editor of that project, because a deploy created the

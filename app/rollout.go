@@ -124,7 +124,7 @@ type CellDrain struct {
 	MaxInFlight int       `json:"max_in_flight,omitempty"` // instances moved at the same time; 0: DefaultDrainInFlight
 	At          time.Time `json:"at"`
 
-	// ByAdmin means that the cell can't change or end the drain itself. Version 0.2.0 didn't record this field.
+	// ByAdmin means that the cell can't change or end the drain itself.
 	ByAdmin bool `json:"by_admin,omitempty"`
 }
 

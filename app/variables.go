@@ -42,7 +42,7 @@ type Variable struct {
 	// OfFork marks a value that a fork has in place of its parent's. It also wins over the files and the shell.
 	OfFork bool `json:"of_fork,omitempty"`
 
-	// Repository is the URL of the repository for which version 0.2.0 has stored the value. Until it is set again, only that
+	// Repository is the URL of the repository with which the value was stored, if any. Until it is set again, only that
 	// repository's files get it, and not through env_file.
 	Repository string `json:"repository,omitempty"`
 

@@ -43,8 +43,8 @@ type Volume struct {
 	Folder string `json:"directory,omitempty" former:"folder"`
 
 	// CopyOf is the directory or file of a Compose project that the volume stands in for, such as ./data, ../data or
-	// ~/data. The brain records the copy in Project.Directories. Empty for other volumes, and for apps deployed by
-	// version 0.2.0. For a host path that was turned into a volume, it is that path.
+	// ~/data. The brain records the copy in Project.Directories. Empty for other volumes, and for copies whose
+	// directory wasn't recorded. For a host path that was turned into a volume, it is that path.
 	CopyOf string `json:"copy_of,omitempty"`
 
 	// Subpath is an existing file or directory in the volume to mount, such as logs/web. If empty, the whole volume is

@@ -42,7 +42,7 @@ type VolumeBackup struct {
 	// ProjectOwned means that the backup was made by a plan of the project's editors or, for an archive, by an editor.
 	ProjectOwned bool `json:"project_owned,omitempty"`
 
-	// Rights is a digest of the grant with which a directory was mounted. It is empty in backups of version 0.2.0.
+	// Rights is a digest of the grant with which a directory was mounted. It is empty if the backup didn't record that.
 	Rights string `json:"rights,omitempty"`
 
 	ArchiveBytes int64  `json:"archive_bytes,omitempty"` // size of an archive

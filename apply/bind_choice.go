@@ -61,10 +61,6 @@ func (c turnChooser) choose(ctx context.Context, t directoryTurn) (bool, error) 
 			Hint: "the project is unchanged; to leave that directory out, add --keep-mounted " + shellWord(t.name),
 		}
 	}
-	if err := c.Brain.RequireProtocol(ctx, app.Protocol4, "turning directories into volumes"); err != nil {
-		return false, err
-	}
-
 	cells, err := c.Brain.Cells(ctx)
 	i := slices.IndexFunc(cells, func(o api.CellStatus) bool { return o.ID == t.cell && o.State == app.CellAlive && !o.Draining })
 	if i < 0 {

@@ -108,8 +108,8 @@ func findVolume(volumes []app.VolumeStatus, key app.VolumeKey) app.VolumeStatus 
 	return app.VolumeStatus{}
 }
 
-// findCopies matches directories with their existing volumes. Version 0.2.0 didn't record which directory a volume is a
-// copy of, so such a volume is matched by the services' mounts, or else by name.
+// findCopies matches directories with their existing volumes. A volume with no record of the directory that it is a
+// copy of is matched by the services' mounts, or else by name.
 func (b *binder) findCopies() {
 	for _, d := range b.directories {
 		for _, r := range b.records[d.project] {
@@ -132,7 +132,7 @@ func (b *binder) findCopies() {
 		for _, source := range b.namesFor(d) {
 			v := findVolume(b.state.Volumes, d.key(source))
 			ofAnother := slices.ContainsFunc(b.records[d.project], func(r app.DirectoryUse) bool { return r.Volume == source && r.Name != "" })
-			isCopy := v.Directory || (v.ComposeName == "" && !b.isDeclared(v.VolumeKey)) // copies from before 0.2.0 have no mark
+			isCopy := v.Directory || (v.ComposeName == "" && !b.isDeclared(v.VolumeKey)) // a copy may lack the mark
 			if d.volume == "" && !d.file && isCopy && !claimed[v.ID] && !ofAnother {
 				b.adopt(d, source)
 			}
@@ -154,7 +154,7 @@ func (b *binder) adopt(d *directory, source string) bool {
 	return true
 }
 
-// couldBeCalled reports whether version 0.2.0 may have given a name to the volume of d, in any checkout.
+// couldBeCalled reports whether an unrecorded copy of d may have got a name, in any checkout.
 func (d *directory) couldBeCalled(name string) bool {
 	plain := compose.DirVolumeName(d.Dir, d.Source)
 	digest, hasPrefix := strings.CutPrefix(name, fmt.Sprintf("%.50s-", cmp.Or(plain, "folder")))
@@ -239,7 +239,7 @@ func (b *binder) separateCopies(d *directory) []*directory {
 	})
 }
 
-// hasDiverged reports whether version 0.2.0 has made unrelated copies of d and of a directory in it. Both may have data there.
+// hasDiverged reports whether there are unrelated copies of d and of a directory in it. Both may have data there.
 func (b *binder) hasDiverged(d *directory) bool {
 	return d.stored.ID != "" && !d.recorded && len(b.separateCopies(d)) > 0
 }
@@ -282,7 +282,7 @@ func (d *directory) placeOf(part *directory) string {
 	return d.subpathOf(part)
 }
 
-// checkCopy returns an error if a new named volume would take over the copy of d. Copies that version 0.2.0 has merged
+// checkCopy returns an error if a new named volume would take over the copy of d. Copies that were merged
 // or split are reported, because only the user can sort out the files.
 func (b *binder) checkCopy(d *directory) error {
 	if d.stored.ID == "" || len(d.uses) == 0 {

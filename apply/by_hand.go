@@ -207,17 +207,6 @@ func (c *convergence) recordSources(ctx context.Context, d *Deployment) error {
 	return nil
 }
 
-// omitRecordsIfUnsupported removes app.App.Declared from the steps if the brain is too old to accept it.
-func (e *Engine) omitRecordsIfUnsupported(ctx context.Context, steps []Step) {
-	hasRecord := slices.ContainsFunc(steps, func(s Step) bool { return s.have.App.Declared != nil })
-	if hasRecord || !errors.Is(e.Brain.RequireProtocol(ctx, app.Protocol4, "recording a source"), errors.ErrUnsupported) {
-		return
-	}
-	for i := range steps {
-		steps[i].Want.Declared = nil
-	}
-}
-
 // changeAsSource applies a change of the engine's own to an app and to its record, so that it doesn't count as made by hand.
 func changeAsSource(a *app.App, change func(*app.Scale, *app.Routing)) {
 	change(&a.Scale, &a.Routing)

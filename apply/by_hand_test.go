@@ -51,7 +51,7 @@ func TestPlanMergesSettingsMadeByHand(t *testing.T) {
 		"a stated default": {have: "memory_mb: 200, clients: [a.b]", file: "memory_mb: 0, clients: []", overridden: "Memory Clients"},
 		"a command":        {last: "args: [a]", have: "command: [b]", file: "args: [a]", want: "args: [a]", overridden: "Command Arguments"},
 		"a contradiction":  {have: "cap_drop: [ALL]", file: "privileged: true", err: "conflicts with settings that were made by hand"},
-		"version 0.2.0":    {noRecord: true, have: "env: {A: a}, " + domain, want: domain},
+		"without a record": {noRecord: true, have: "env: {A: a}, " + domain, want: domain},
 		"reset":            {reset: true, have: "instances: 2, disk_mb: 1, " + domain, overridden: "Instances Disk Routes"},
 		"reset with a password": {reset: true, have: "routes: [{host: a}, {host: web, " + annsPassword + "}]",
 			want: "routes: [{host: web, " + annsPassword + "}]", overridden: "Routes"},

@@ -156,7 +156,7 @@ func (e *Engine) Volumes(ctx context.Context, p ComposeProject, services []strin
 	}
 
 	for i, v := range all {
-		if declared, _ := p.judgeVolume(v, all, nil); declared && v.ComposeName == "" { // the volume is from before 0.2.0
+		if declared, _ := p.judgeVolume(v, all, nil); declared && v.ComposeName == "" { // the volume was stored without that name
 			all[i].ComposeName = v.Project + "_" + v.Name
 		}
 	}

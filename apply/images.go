@@ -178,7 +178,7 @@ func withParentsNames(specs []manifest.Spec, state State) []manifest.Spec {
 	return specs
 }
 
-// tagOldBuilds gives the project tags for the images that were built for its services before 0.2.0, and updates tags. Otherwise
+// tagOldBuilds gives the project tags for the images that were built for its services without a tag, and updates tags. Otherwise
 // they would count as missing, and a new build could bring a newer base image to old data.
 func (e *Engine) tagOldBuilds(
 	ctx context.Context, specs []manifest.Spec, live map[string]app.App, tags map[api.TagName]app.ImageTag,

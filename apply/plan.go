@@ -209,7 +209,7 @@ func Plan(f *Files, state State, o Options) (*Deployment, error) {
 }
 
 // isInDefault reports whether the apps of a Compose project exist only in the default project, although no project was chosen.
-// Apps from before 0.2.0 may still be there. A second set of apps would share their volumes.
+// A second set of apps would share their volumes.
 func (d *Files) isInDefault(live map[string]app.App) (found bool) {
 	for _, s := range d.specs {
 		if _, exists := live[s.App.Name]; exists || d.source.Project != "" {

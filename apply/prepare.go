@@ -24,6 +24,9 @@ func (e *Engine) Prepare(ctx context.Context, f *Files, o Options) (*Deployment,
 	}
 
 	state, err := e.readState(ctx, f)
+	if err == nil {
+		err = e.Brain.CheckProtocol(ctx)
+	}
 	if err == nil && !o.Preview {
 		err = e.endHelpers(ctx, f, &state)
 	}
@@ -39,9 +42,6 @@ func (e *Engine) Prepare(ctx context.Context, f *Files, o Options) (*Deployment,
 		return nil, err
 	}
 	if err := f.checkVariables(first.Steps, state); err != nil {
-		return nil, err
-	}
-	if err := e.checkProtocol(ctx, first.Steps); err != nil {
 		return nil, err
 	}
 
@@ -74,28 +74,6 @@ func (e *Engine) Prepare(ctx context.Context, f *Files, o Options) (*Deployment,
 		err = e.switchCopies(ctx, d)
 	}
 	return d, err
-}
-
-// checkProtocol returns an error if the brain is too old for one of the steps, so that a deploy doesn't stop halfway.
-func (e *Engine) checkProtocol(ctx context.Context, steps []Step) error {
-	if slices.ContainsFunc(steps, func(s Step) bool { return s.Action != Keep && len(s.Want.RemoveEnv) > 0 }) {
-		return e.Brain.RequireProtocol(ctx, app.Protocol4, "a variable without a value")
-	}
-
-	for _, s := range steps {
-		if slices.ContainsFunc(s.Want.Volumes, func(v app.Volume) bool { return v.KeepMounted }) && s.Action != Keep {
-			return e.Brain.RequireProtocol(ctx, app.Protocol4, "keeping read-only files mounted")
-		}
-	}
-
-	for _, s := range steps {
-		hasCopy := slices.ContainsFunc(s.Want.Volumes, func(v app.Volume) bool { return v.CopyOf != "" })
-		hasNewFields := hasCopy || s.Want.AllowOverlap || len(s.Want.DataPeers) > 0
-		if hasNewFields && s.Action != Keep {
-			return e.Brain.RequireProtocol(ctx, app.Protocol3, "deploying "+s.App+" with this version of "+e.program())
-		}
-	}
-	return nil
 }
 
 // PrepareCreate is for callers that create the apps individually, and must not change existing apps. Unless dryRun is
@@ -192,7 +170,6 @@ func (e *Engine) plan(ctx context.Context, f *Files, state State, o Options, sec
 	for _, warning := range d.followWarnings(state) {
 		e.Progress.Warn("%s", warning)
 	}
-	e.omitRecordsIfUnsupported(ctx, d.Steps)
 	d.secrets = secrets
 	return d, nil
 }

@@ -92,7 +92,7 @@ func (e *Engine) beginRelease(ctx context.Context, d *Deployment, trigger app.De
 		}
 
 		made, err := e.Brain.BeginRelease(ctx, request)
-		if err != nil && !e.lacksReleases(ctx, err) {
+		if err != nil {
 			return nil, r.end(ctx, app.ReleaseFailed, fmt.Errorf("begin a release of %s: %w", project, err))
 		}
 		if made.Trigger.IsLocal() { // the brain ends its own deploys
@@ -126,11 +126,6 @@ func (r *release) keepLease(ctx context.Context) {
 			}
 		}()
 	}
-}
-
-// lacksReleases reports whether a request was refused because the brain is too old to make releases.
-func (e *Engine) lacksReleases(ctx context.Context, refusal error) bool {
-	return errors.Is(refusal, app.ErrNotFound) || errors.Is(e.Brain.RequireProtocol(ctx, app.Protocol4, "a release"), errors.ErrUnsupported)
 }
 
 // progressAfter returns what to report about steps that have ended with err.

@@ -143,7 +143,7 @@ func planStart(p ComposeProject, all []app.Status, services []string) ([]Step, e
 				continue
 			}
 			steps[j].oneShot = steps[j].oneShot || d.Condition == manifest.Completed
-			wasTask := d.Condition == manifest.Completed && !s.hasNoContainers() && !s.Want.Compose // deployed before 0.2.0
+			wasTask := d.Condition == manifest.Completed && !s.hasNoContainers() && !s.Want.Compose // see takeOverTask
 			if steps[j].hasNoContainers() && steps[j].replicas > 0 && !d.Optional && !wasTask {
 				return nil, fail(Failed, fmt.Errorf("%s is missing dependency %s", steps[i].App, d.App))
 			}

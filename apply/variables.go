@@ -178,7 +178,7 @@ func (d *Deployment) remembered() *app.Remembered {
 	var next app.Remembered
 	for _, v := range d.files.variables {
 		if isPartial && !v.released && len(v.use.Unknown)+len(v.use.Missing) > 0 {
-			return nil // they may have values from version 0.2.0, which checkUnknown has to go on protecting
+			return nil // they may have values that were never remembered, which checkUnknown has to go on protecting
 		}
 
 		next.Unset = append(next.Unset, v.use.Unknown...)

@@ -44,7 +44,7 @@ type User struct {
 
 	InvitedUntil time.Time `json:"invited_until,omitzero"` // when the unused invitation expires; zero: there is none
 
-	BeforeIDs bool `json:"-"` // version 0.2.0 or earlier has added the user
+	BeforeIDs bool `json:"-"` // the user was stored without an ID
 }
 
 // Users stores the user accounts of a brain, which don't include the admin token. Changes are durable by the time a

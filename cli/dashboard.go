@@ -22,6 +22,7 @@ import (
 
 	"lattice/api"
 	"lattice/api/client"
+	"lattice/app"
 	"lattice/cli/cmdutil"
 	"lattice/internal/proxybody"
 )
@@ -160,7 +161,7 @@ func (a *sessionAliases) hide(resp *http.Response) error {
 	}
 	token, ok := session["token"].(string)
 	if !ok {
-		return errors.New("it keeps sessions in cookies, which apps can receive: upgrade Lattice on the brain")
+		return app.TooOld("the brain") // its session is in a cookie, which apps can receive
 	}
 
 	alias := rand.Text()

@@ -27,7 +27,7 @@ type spelling struct{ typed, means string }
 // otherSpellings is the only table of commands' other names. The first match counts, and its result is looked up again.
 // Nothing is ever removed from the first part, because scripts depend on it.
 var otherSpellings = []spelling{
-	// Until version 0.2.0.
+	// Former names.
 	{"adopt", "cluster adopt"},
 	{"alert add", "alert receiver add"},
 	{"alert remove|rm|delete", "alert receiver remove"},

@@ -59,7 +59,7 @@ func (c *call) drainRights(s cfService) (app.Principal, error) {
 		return user.Principal, nil
 	}
 
-	// Version 0.2.0 didn't record the user. Such a drain can keep, but never gain, an admin's rights.
+	// A drain that was stored without its user can keep, but never gain, an admin's rights.
 	drains, err := c.lattice.LogDrains(c.r.Context())
 	if slices.ContainsFunc(drains, func(d app.LogDrainStatus) bool { return d.Name == s.DrainName() && !d.Restricted }) {
 		return c.caller(), err

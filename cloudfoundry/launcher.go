@@ -37,7 +37,7 @@ func (l launcher) prefix() []string {
 	return []string{"/bin/sh", "-c"}
 }
 
-// formerPrefixes returns the prefixes from before 0.2.0, which apps keep until they get another droplet or command.
+// formerPrefixes returns the prefixes that are no longer written. Apps keep them until they get another droplet or command.
 func formerPrefixes() map[launcher][]string {
 	return map[launcher][]string{
 		launchCNB: {cnbLauncher, "--", "/bin/sh", "-c"},

@@ -79,7 +79,7 @@ func (c *call) setPolicies(connect bool) (any, error) {
 }
 
 // isConnected reports whether an app may connect to all ports of another one: after ltc app connect, or
-// with a policy from before 0.2.0.
+// with a policy that was stored without its ports.
 func isConnected(from, to cfApp) bool {
 	return slices.Contains(to.next().Clients, app.ClientName(from.App))
 }

@@ -348,8 +348,8 @@ func (q quotaRecord) sharedBy(org string) *app.SharedQuota {
 	return &app.SharedQuota{Name: org, Quota: q.quota()}
 }
 
-// ApplyOldQuotas gives projects the quotas that were assigned to their spaces and organizations before version 0.2.0,
-// which skipped this step if Cloud Foundry's API was turned off. The migration runs only once, so as not to undo
+// ApplyOldQuotas gives projects the quotas that were assigned to their spaces and organizations but never enforced,
+// because Cloud Foundry's API has been turned off since. The migration runs only once, so as not to undo
 // changes that admins make with ltc. Call ApplyOldQuotas before the server gets requests.
 func (s *Server) ApplyOldQuotas(change ProjectChanger) error {
 	if done, _ := s.upgrades.get("quotas"); done {

@@ -428,7 +428,7 @@ type packageRecord struct {
 	CreatedAt time.Time
 	Metadata  metadata
 
-	UploadedBy app.Owner `json:",omitzero"` // zero without a ZIP file, and in records of version 0.2.0
+	UploadedBy app.Owner `json:",omitzero"` // zero without a ZIP file, or if the user wasn't recorded
 }
 
 // A buildRecord is a build, and the droplet it made.

@@ -21,7 +21,7 @@ type serviceRecord struct {
 	Metadata  metadata
 	CreatedAt time.Time
 
-	DrainOwner   app.Owner `json:",omitzero"`  // who has set Drain; zero in records of version 0.2.0
+	DrainOwner   app.Owner `json:",omitzero"`  // who has set Drain; zero if that wasn't recorded
 	DrainOfAdmin bool      `json:",omitempty"` // that user was an admin
 }
 

@@ -119,21 +119,6 @@ func (m Meta) tooLong(over int) error {
 // capacity bounds a node's claimed capacity, so that sums over all cells can't overflow.
 func capacity(n int) int { return min(max(0, n), math.MaxInt32) }
 
-// protocol returns the protocol of a node whose encoded meta has size bytes. Nodes before app.Protocol3 announce no number,
-// but cells of app.Protocol2 announce their platform if there is room for it.
-func (w wireMeta) protocol(size int) app.PeerProtocol {
-	const optional = `,"o":"linux/riscv64","e":65535,"x":true`
-
-	hadRoom := size+len(optional) <= memberlist.MetaMaxSize
-	switch {
-	case w.Protocol > 0:
-		return w.Protocol
-	case w.Cell != "" && w.Platform == "" && hadRoom:
-		return app.Protocol1
-	}
-	return app.Protocol2
-}
-
 func decodeMeta(b []byte) (Meta, error) {
 	if len(b) == 0 {
 		return Meta{}, nil
@@ -149,7 +134,7 @@ func decodeMeta(b []byte) (Meta, error) {
 		Capacity: app.Resources{
 			MemoryMB: capacity(w.MemoryMB), DiskMB: capacity(w.DiskMB), Containers: capacity(w.Containers), CPUMilli: capacity(w.CPUMilli),
 		},
-		Protocol:         w.protocol(len(b)),
+		Protocol:         max(w.Protocol, app.UnnumberedProtocol),
 		Router:           w.Router,
 		Floating:         w.Floating,
 		AllowsPrivileged: w.AllowsPrivileged,

@@ -63,12 +63,10 @@ func TestMetaGivesUpThePlatformForLabels(t *testing.T) {
 }
 
 func TestProtocolOfPeers(t *testing.T) {
-	crowded := `{"i":"c","l":{"note":"` + strings.Repeat("x", 470) + `"}}`
 	for meta, want := range map[string]app.PeerProtocol{
-		`{"i":"c"}`:                   app.Protocol1,
-		`{"i":"c","o":"linux/amd64"}`: app.Protocol2,
-		`{"a":"10.0.0.1:7443"}`:       app.Protocol2,
-		crowded:                       app.Protocol2,
+		`{"i":"c"}`:                   app.UnnumberedProtocol,
+		`{"i":"c","o":"linux/amd64"}`: app.UnnumberedProtocol,
+		`{"a":"10.0.0.1:7443"}`:       app.UnnumberedProtocol,
 		`{"i":"c","q":9}`:             9,
 	} {
 		if got, err := cluster.DecodeMeta([]byte(meta)); err != nil || got.Protocol != want {

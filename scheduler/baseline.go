@@ -52,7 +52,7 @@ func (s *Scheduler) canSurvey(p app.Placement) bool {
 	in, _ := s.reportedInstance(p)
 	_, heard := s.reports[p.Cell]
 	hasContainer := !in.Asleep() || !in.StopsWhenIdle()
-	return cell.State == app.CellAlive && cell.Protocol >= app.Protocol4 && ((in.Up() && hasContainer) || !heard)
+	return cell.State == app.CellAlive && cell.Protocol >= app.OldestProtocol && ((in.Up() && hasContainer) || !heard)
 }
 
 // surveyed returns the ID of the instance whose survey the rollout of a waits for, or "".

@@ -32,7 +32,7 @@ func (s *Scheduler) withDirectoriesRecorded(c app.StoreChange) app.StoreChange {
 		})
 	}
 
-	for _, name := range c.DeleteApps { // apps of version 0.2.0 have no records yet
+	for _, name := range c.DeleteApps { // an app may have no records yet
 		record(s.apps[name], s.apps[name])
 	}
 	for _, a := range c.PutApps {

@@ -44,7 +44,7 @@ func (s *Scheduler) markForks(w wire.CellDesiredState) {
 
 // addEgress adds the limit of a project to a cell's network. A fork without connections needs no entry, so cells needn't rewrite
 // their firewalls for it. The caller holds s.mu.
-func (s *Scheduler) addEgress(n *wire.CellNetwork, cell, project string) {
+func (s *Scheduler) addEgress(n *wire.CellNetwork, project string) {
 	p := s.withDefaultEgress(s.project(project))
 	if p.Fork == nil {
 		if p.Egress != nil {
@@ -55,9 +55,6 @@ func (s *Scheduler) addEgress(n *wire.CellNetwork, cell, project string) {
 
 	if limit := explicitEgress(p); p.Fork.IsOpen() && len(limit.Allow) > 0 { // otherwise its data may not be scrubbed
 		n.Egress[app.ForkWorkload.EgressKey(project)] = limit
-	}
-	if s.knownCells[cell].Protocol < app.Protocol6 { // an old machine that has returned ignores roles
-		n.Egress[project] = app.Egress{}
 	}
 }
 

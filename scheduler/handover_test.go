@@ -81,7 +81,7 @@ func TestHandoverWaitsWhileTheOldMachineRuns(t *testing.T) {
 }
 
 func TestRenameIsRefusedWhileTheOldNameRuns(t *testing.T) {
-	for _, peers := range [][]string{{"postgres"}, nil} { // the client of 0.2.0 sends none
+	for _, peers := range [][]string{{"postgres"}, nil} { // a client may send none
 		s := start(t, storetest.Open(t), newFakeMembers(aliveCell("a", 1024)), time.Minute)
 		a := webApp(1)
 		a.ApplySet = "shop"
@@ -98,7 +98,7 @@ func TestRenameIsRefusedWhileTheOldNameRuns(t *testing.T) {
 	}
 }
 
-// Version 0.2.0 has stored placements, but no records of host paths.
+// The store has placements, but no records of host paths.
 func TestHostPathsOfExistingPlacementsAreRecorded(t *testing.T) {
 	st := storetest.Open(t)
 	a := webApp(1)

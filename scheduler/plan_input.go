@@ -92,11 +92,6 @@ func (s *Scheduler) observedInstances(name string, now time.Time) (placed []plac
 			Busy:       mayServe || (known && in.Started() && (!draining || d.busy(now))),
 		}
 
-		if left := watchLeft(&a, in, now); left > 0 && x.Health == placement.Healthy {
-			x.Health = placement.Unhealthy
-			unsteady = true
-			s.watchUntil(now.Add(left))
-		}
 		if in.Settling && isOnTrial(&a, p.Revision) && x.Health == placement.Healthy {
 			x.Health = placement.Unhealthy
 		}
@@ -329,4 +324,11 @@ func (s *Scheduler) completeCells(all []app.Cell) []app.Cell {
 		c.HostStatus = report.HostStatus
 	}
 	return all
+}
+
+// watchUntil asks for another plan at a time, or sooner. The caller holds s.mu.
+func (s *Scheduler) watchUntil(end time.Time) {
+	if s.watchEnds.IsZero() || end.Before(s.watchEnds) {
+		s.watchEnds = end
+	}
 }

@@ -303,7 +303,7 @@ func (s *Scheduler) cellNetwork(cell string) *wire.CellNetwork {
 
 	for name, p := range s.projects {
 		if p.Egress != nil || p.Fork != nil {
-			s.addEgress(n, cell, name)
+			s.addEgress(n, name)
 		}
 	}
 	return n

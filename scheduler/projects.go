@@ -74,7 +74,7 @@ func (s *Scheduler) addDefaultEgress(cell string, w wire.CellDesiredState) {
 	}
 	for project := range here {
 		if w.Network != nil {
-			s.addEgress(w.Network, cell, project)
+			s.addEgress(w.Network, project)
 		}
 	}
 }

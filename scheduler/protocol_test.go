@@ -3,10 +3,12 @@ package scheduler_test
 import (
 	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"lattice/app"
+	"lattice/scheduler"
 	"lattice/store/storetest"
 )
 
@@ -16,35 +18,33 @@ func cellWith(id string, p app.PeerProtocol) app.Cell {
 	return c
 }
 
-func TestNewFeaturesWaitForAllCells(t *testing.T) {
+func TestChangesWaitForAnUnsupportedBrain(t *testing.T) {
 	ctx := asAdmin(t)
-	members := newFakeMembers(cellWith("a", app.Protocol2))
-	s := start(t, storetest.Open(t), members, time.Minute)
-	change := func(p app.PeerProtocol) {
-		members.Set(cellWith("a", p))
-		until(t, s, "the protocol is known", func() bool { return len(s.Cells()) == 1 && s.Cells()[0].Protocol == p })
-	}
-	web := app.App{Name: "web", Spec: app.Spec{Image: "lattice/hello"}}.WithDefaults()
-	web.AllowOverlap = true
+	var protocol atomic.Int32
+	protocol.Store(int32(app.UnnumberedProtocol))
+	s := startWith(t, scheduler.Config{
+		Store: storetest.Open(t), Members: newFakeMembers(aliveCell("a", 4096)).Get,
+		Brains: func() []app.Brain {
+			return []app.Brain{{Name: "a"}, {Name: "b", Protocol: app.PeerProtocol(protocol.Load())}}
+		},
+	})
 
-	change(app.Protocol2)
-	if _, err := s.Create(ctx, web); !errors.Is(err, app.ErrConflict) || !strings.Contains(err.Error(), "cell a") {
-		t.Fatalf("got %v, want advice to upgrade cell a", err)
-	}
-
-	change(app.Protocol3)
-	if _, err := s.Create(ctx, web); err != nil {
-		t.Fatalf("after the upgrade: %v", err)
+	_, appErr := s.Create(ctx, webApp(1))
+	forkErr := s.AddFork(app.Project{Name: "staging", Fork: &app.Fork{Parent: "shop", State: app.ForkReady}}, nil)
+	for _, err := range []error{appErr, forkErr} {
+		if !errors.Is(err, app.ErrConflict) || !strings.Contains(err.Error(), "brain b") {
+			t.Errorf("got %v, want advice to upgrade brain b", err)
+		}
 	}
 
-	change(app.Protocol2)
-	if _, err := s.Scale(ctx, "web", 2); err != nil {
-		t.Errorf("an old cell has returned, and blocks an app that has the feature already: %v", err)
+	protocol.Store(int32(app.OldestProtocol))
+	if _, err := s.Create(ctx, webApp(1)); err != nil {
+		t.Errorf("after the upgrade: %v", err)
 	}
 }
 
 func TestUnsupportedCellGetsNothing(t *testing.T) {
-	members := newFakeMembers(cellWith("a", app.Protocol1), cellWith("b", app.Protocol2))
+	members := newFakeMembers(cellWith("a", app.OldestProtocol-1), cellWith("b", app.OldestProtocol))
 	s := start(t, storetest.Open(t), members, time.Minute)
 	web := app.App{Name: "web", Spec: app.Spec{Image: "lattice/hello"}, Scale: app.Scale{Instances: 2}}
 	if _, err := s.Create(asAdmin(t), web.WithDefaults()); err != nil {

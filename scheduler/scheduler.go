@@ -51,7 +51,7 @@ type Config struct {
 	// must announce changes. The function must return quickly. Nil means always false.
 	SeenDead func(cell string) bool
 
-	// Brains returns the brains with their protocols. It must be quick, and must not call the Scheduler.
+	// Brains returns the brains with their protocols, if there are several. It must be quick, and must not call the Scheduler.
 	Brains func() []app.Brain
 
 	// OnlyBrain returns the name of the brain if the cluster has no other, or else "". It must be quick, and must not call
@@ -172,7 +172,7 @@ type Scheduler struct {
 	snapshotNames snapshotNamer // has its own lock
 
 	records   recordCounter
-	watchEnds time.Time // see watchUntil; zero: no instance is watched or surveyed
+	watchEnds time.Time // see watchUntil; zero: no instance is surveyed
 
 	unplaceableEvents map[string]unplaceableEvent // by app
 	reportDiffer      reportDiffer

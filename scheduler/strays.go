@@ -183,7 +183,7 @@ func (s *Scheduler) waitingTwin(in *app.Instance, as wire.Assignment) (app.Place
 			continue
 		}
 
-		canRenumber := p.Revision == in.Revision || !as.ChangedAt.IsZero() // cells of version 0.2.0 can't
+		canRenumber := p.Revision == in.Revision || !as.ChangedAt.IsZero() // see wire.Assignment.ChangedAt
 		if spec := s.specOf(p); canRenumber && spec.Spec.Equal(as.App.Spec) && spec.MustHandOver(&spec, spec.AllowOverlap) {
 			return p, s.volumes.Adopt(&volumeChanges, in.Cell, as) == nil && volumeChanges.Change.Empty()
 		}

@@ -49,12 +49,6 @@ func (s *Scheduler) runAsApp(t app.Task) (app.Task, error) {
 func (s *Scheduler) resolveTask(t app.Task) (app.Task, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-
-	if t.As != "" {
-		if err := s.requireProtocol(app.Protocol4, "running a task as an app"); err != nil {
-			return t, err
-		}
-	}
 	return s.runAsApp(t)
 }
 

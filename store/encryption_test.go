@@ -36,8 +36,8 @@ func TestOldStoreIsRefused(t *testing.T) {
 	}
 
 	before, _ := os.ReadFile(path)
-	if _, err := store.Open(path); err == nil || !strings.Contains(err.Error(), app.UpgradePath) {
-		t.Errorf("got %v, want advice to upgrade to 0.2.0 first", err)
+	if _, err := store.Open(path); err == nil || !strings.Contains(err.Error(), app.DataUpgradePath) {
+		t.Errorf("got %v, want the way to upgrade", err)
 	}
 	if after, _ := os.ReadFile(path); !bytes.Equal(before, after) {
 		t.Error("the store was changed")

@@ -98,7 +98,7 @@ func (f *File) prepare() (err error) {
 	switch schema {
 	case "", Schema:
 	case "1":
-		return app.TooOld("the store")
+		return app.DataTooOld("the store")
 	default:
 		return fmt.Errorf("it has schema %s, but this version of lattice uses %s: start the version that wrote it", schema, Schema)
 	}

@@ -9,7 +9,7 @@ import (
 
 // Invite creates an invitation. The error is ErrConflict if the user exists, unless r allows that.
 func (c *Client) Invite(ctx context.Context, r api.InvitationRequest) (api.Invitation, error) {
-	return callNew(ctx, c, "inviting a user", api.Invite, r)
+	return call(ctx, c, api.Invite, r)
 }
 
 // AcceptInvitation uses up an invitation, and returns the user with their token. The client needs no token.
@@ -19,28 +19,20 @@ func (c *Client) AcceptInvitation(ctx context.Context, r api.Acceptance) (api.Ne
 
 // ChangeAccount changes the password or the token of the client's own user.
 func (c *Client) ChangeAccount(ctx context.Context, r api.AccountChange) (api.NewUser, error) {
-	return callNew(ctx, c, "changing your own account", api.ChangeAccount, r)
+	return call(ctx, c, api.ChangeAccount, r)
 }
 
 // NamedTokens returns the user's named tokens, or everybody's for an admin.
 func (c *Client) NamedTokens(ctx context.Context) ([]app.NamedToken, error) {
-	return callNew(ctx, c, "a named token", api.ListNamedTokens, nil)
+	return call(ctx, c, api.ListNamedTokens, nil)
 }
 
 // AddNamedToken creates a token for the client's own user, or returns ErrExists if the name is taken.
 func (c *Client) AddNamedToken(ctx context.Context, r api.NamedTokenRequest) (api.NewNamedToken, error) {
-	return callNew(ctx, c, "a named token", api.AddNamedToken, r)
+	return call(ctx, c, api.AddNamedToken, r)
 }
 
 // RemoveNamedToken removes the token with an ID.
 func (c *Client) RemoveNamedToken(ctx context.Context, id string) error {
 	return send(ctx, c, api.RemoveNamedToken.At(id), nil)
-}
-
-// callNew is call for an endpoint that version 0.2.0 lacks. The error is then errors.ErrUnsupported, and names the feature.
-func callNew[In, Out any](ctx context.Context, c *Client, feature string, e api.Endpoint[In, Out], in In) (out Out, err error) {
-	if err := c.RequireProtocol(ctx, app.Protocol4, feature); err != nil {
-		return out, err
-	}
-	return call(ctx, c, e, in)
 }

@@ -36,18 +36,12 @@ func (c *Client) SetBackupPassphrase(ctx context.Context, passphrase string) err
 
 // ChangeBackupPassphrase gives all backups a new passphrase. progress counts steps. After an error, either passphrase may be in use.
 func (c *Client) ChangeBackupPassphrase(ctx context.Context, passphrase string, progress func(app.VolumeProgress)) error {
-	if err := c.RequireProtocol(ctx, app.Protocol4, "that"); err != nil {
-		return err
-	}
 	_, err := copyVolume(ctx, c, api.ChangeBackupPassphrase, api.BackupPassphrase{Passphrase: passphrase}, progress)
 	return err
 }
 
 // ChangeBackupLocation changes where backups go. progress counts the bytes that are copied.
 func (c *Client) ChangeBackupLocation(ctx context.Context, r api.BackupLocationRequest, progress func(app.VolumeProgress)) error {
-	if err := c.RequireProtocol(ctx, app.Protocol4, "that"); err != nil {
-		return err
-	}
 	_, err := copyVolume(ctx, c, api.ChangeBackupLocation, r, progress)
 	return err
 }

@@ -11,19 +11,17 @@ import (
 
 // Catalogs returns the catalogues, sorted by name.
 func (c *Client) Catalogs(ctx context.Context) ([]app.Catalog, error) {
-	all, err := call(ctx, c, api.ListCatalogs, nil)
-	return all, c.explainOldBrain(ctx, err)
+	return call(ctx, c, api.ListCatalogs, nil)
 }
 
 // AddCatalog adds or replaces a catalogue. The call waits for a download, and so has no timeout.
 func (c *Client) AddCatalog(ctx context.Context, name string, source app.CatalogSource, replace bool) (app.Catalog, error) {
-	catalog, err := callSlow(ctx, c, api.AddCatalog.At(name).With("replace", replace), source)
-	return catalog, c.explainOldBrain(ctx, err)
+	return callSlow(ctx, c, api.AddCatalog.At(name).With("replace", replace), source)
 }
 
 // UploadCatalog adds or replaces a catalogue with the tar stream that write makes.
 func (c *Client) UploadCatalog(ctx context.Context, name string, replace bool, write func(io.Writer) error) (app.Catalog, error) {
-	return upload(ctx, c, "a catalogue", api.UploadCatalog.At(name).With("replace", replace), write)
+	return upload(ctx, c, api.UploadCatalog.At(name).With("replace", replace), write)
 }
 
 // UpdateCatalog fetches a catalogue's repository again, without a timeout.
@@ -38,8 +36,7 @@ func (c *Client) RemoveCatalog(ctx context.Context, name string) error {
 
 // Templates returns the templates that match all the words of a search.
 func (c *Client) Templates(ctx context.Context, search string) ([]app.Template, error) {
-	all, err := call(ctx, c, api.ListTemplates.With("search", search), nil)
-	return all, c.explainOldBrain(ctx, err)
+	return call(ctx, c, api.ListTemplates.With("search", search), nil)
 }
 
 // Template returns the files that a request would deploy. Without a project, the brain suggests one.
@@ -48,8 +45,7 @@ func (c *Client) Template(ctx context.Context, r app.TemplateRequest) (app.Templ
 	if catalog, name, ok := strings.Cut(r.Template, "/"); ok {
 		e = e.At(name).With("catalog", catalog)
 	}
-	details, err := call(ctx, c, e.With("project", r.Project).With("host", r.Host), nil)
-	return details, c.explainOldBrain(ctx, err)
+	return call(ctx, c, e.With("project", r.Project).With("host", r.Host), nil)
 }
 
 // DeployTemplate begins to deploy a template as a new project.

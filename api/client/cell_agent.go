@@ -7,7 +7,6 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
-	"net/http"
 	"sync"
 
 	"lattice/api"
@@ -21,16 +20,7 @@ import (
 // WatchApp. The error is ErrNotFound if the cell hasn't joined. This and the following methods need the cell's
 // certificate.
 func (c *Client) WatchDesiredState(ctx context.Context, cell string, fn func(wire.CellDesiredState) error) error {
-	isTooOld := false
-	checkTerm := func(h http.Header) { isTooOld = c.fence != nil && h.Get(api.TermHeader) == "" } // terms came with app.Protocol2
-	decode := decodeLine(fn)
-
-	return c.streamLines(ctx, api.WatchDesiredState.At(cell).Target, nil, checkTerm, func(line []byte) error {
-		if isTooOld {
-			return c.tooOld()
-		}
-		return decode(line)
-	})
+	return stream(ctx, c, api.WatchDesiredState.At(cell), nil, fn)
 }
 
 // SendReport reports everything that runs on the cell r.Cell.

@@ -67,10 +67,6 @@ func (c *Client) Volumes(ctx context.Context) ([]app.VolumeStatus, error) {
 
 // ForgetHostPath lets the apps of a project start on cells that don't have the data in their host path.
 func (c *Client) ForgetHostPath(ctx context.Context, project string, r api.ForgetPathRequest) error {
-	if err := c.RequireProtocol(ctx, app.Protocol3, "forgetting a host path"); err != nil {
-		return err
-	}
-
 	return send(ctx, c, api.ForgetHostPath.At(project), r)
 }
 

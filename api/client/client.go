@@ -105,6 +105,8 @@ type Client struct {
 	opening ratelimit.Slots[string] // for streams, because the brain closes connections if hundreds arrive at once
 
 	reported atomic.Value // wire.CellReport.Checksum of the last report
+
+	isSupported atomic.Bool // see CheckProtocol
 }
 
 // New returns a client, without connecting yet.
@@ -259,11 +261,7 @@ func (c *Client) do(ctx context.Context, to api.Target, in any) (*http.Response,
 	}
 	defer resp.Body.Close()
 
-	err = c.responseError(resp)
-	if to.Consumes == api.JSON && errors.Is(err, api.ErrMalformed) {
-		err = c.explainMalformed(ctx, err)
-	}
-	return nil, err
+	return nil, c.explainRefusal(ctx, to, c.responseError(resp))
 }
 
 // maxJSONRecord limits the TLS records of JSON requests, in bytes. For as long as a connection is open,

@@ -11,8 +11,7 @@ import (
 
 // Forks returns the forks, sorted by name.
 func (c *Client) Forks(ctx context.Context) ([]app.ForkStatus, error) {
-	all, err := call(ctx, c, api.ListForks, nil)
-	return all, c.explainOldBrain(ctx, err)
+	return call(ctx, c, api.ListForks, nil)
 }
 
 // Fork returns a fork, with its password if the caller is an editor.
@@ -22,8 +21,7 @@ func (c *Client) Fork(ctx context.Context, name string) (app.ForkStatus, error) 
 
 // CreateFork begins to fork a project. The result has the fork's name, which may differ from the request's.
 func (c *Client) CreateFork(ctx context.Context, parent string, r app.ForkRequest) (app.ForkStatus, error) {
-	f, err := call(ctx, c, api.CreateFork.At(parent), r)
-	return f, c.explainOldBrain(ctx, err)
+	return call(ctx, c, api.CreateFork.At(parent), r)
 }
 
 // AwaitFork waits until a fork is ready or has failed, neither of which is an error. A fork that is being removed ends in
@@ -68,6 +66,5 @@ func (c *Client) FreeForkName(ctx context.Context, name string) error {
 
 // ChangeForkSettings changes a project's settings for new forks.
 func (c *Client) ChangeForkSettings(ctx context.Context, project string, change app.ForkSettingsChange) (app.ForkSettings, error) {
-	s, err := call(ctx, c, api.ChangeForkSettings.At(project), change)
-	return s, c.explainOldBrain(ctx, err)
+	return call(ctx, c, api.ChangeForkSettings.At(project), change)
 }

@@ -9,19 +9,17 @@ import (
 
 // Previews returns the previews of a project, sorted by branch.
 func (c *Client) Previews(ctx context.Context, project string) ([]app.Preview, error) {
-	all, err := call(ctx, c, api.ListPreviews.At(project), nil)
-	return all, c.explainOldBrain(ctx, err)
+	return call(ctx, c, api.ListPreviews.At(project), nil)
 }
 
 // ProvidePreview creates the preview of a branch, or postpones its expiry. Call AwaitFork, and then UploadDeploy.
 func (c *Client) ProvidePreview(ctx context.Context, project string, r app.PreviewRequest) (app.Preview, error) {
-	p, err := call(ctx, c, api.ProvidePreview.At(project), r)
-	return p, c.explainOldBrain(ctx, err)
+	return call(ctx, c, api.ProvidePreview.At(project), r)
 }
 
 // PlanDrill sets the schedule and the check of a project's restore drills. Empty settings also delete the results.
 func (c *Client) PlanDrill(ctx context.Context, project string, s app.DrillSettings) error {
-	return c.explainOldBrain(ctx, send(ctx, c, api.PlanDrill.At(project), s))
+	return send(ctx, c, api.PlanDrill.At(project), s)
 }
 
 // RunDrill tries a project's newest backup in a fork, and returns an error unless that works.
@@ -35,7 +33,7 @@ func (c *Client) RunDrill(ctx context.Context, project string, progress func(str
 		return nil
 	})
 	if passed == nil {
-		return app.Drill{}, c.explainOldBrain(ctx, err)
+		return app.Drill{}, err
 	}
 	return *passed, nil
 }

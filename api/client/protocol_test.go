@@ -6,54 +6,62 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"lattice/api"
 	"lattice/app"
-	"lattice/app/wire"
 )
 
-// unnumberedBrain returns a client of a brain that sends no protocol number.
-func unnumberedBrain(t *testing.T, p app.PeerProtocol) *Client {
+// brainWithProtocol returns a client of a brain that answers all requests but Info with an error code. It counts both kinds.
+func brainWithProtocol(t *testing.T, p app.PeerProtocol, code string) (c *Client, infos, others *atomic.Int32) {
+	infos, others = new(atomic.Int32), new(atomic.Int32)
 	srv := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch {
-		case r.Method != http.MethodGet:
-			t.Errorf("an old brain has got %s %s", r.Method, r.URL)
-		case p == app.Protocol1 && r.URL.Path == api.ListBrains.Pattern, r.URL.Path == api.ListVariables.Pattern:
-			http.Error(w, `{"error": {"code": "not_found"}}`, http.StatusNotFound)
-		default:
-			fmt.Fprintln(w, "{}")
+		if r.URL.Path == api.GetInfo.Pattern {
+			infos.Add(1)
+			fmt.Fprintf(w, `{"protocol": %d}`, p)
+			return
 		}
+		others.Add(1)
+		http.Error(w, fmt.Sprintf(`{"error": {"code": %q}}`, code), http.StatusBadRequest)
 	}))
 	t.Cleanup(srv.Close)
 
-	c, err := New(Config{URL: srv.URL, Transport: srv.Client().Transport, Fence: NewFence(nil, nil)})
+	c, err := New(Config{URL: srv.URL, Transport: srv.Client().Transport, Token: "token"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return c
+	return c, infos, others
 }
 
 func TestUnsupportedBrainIsRefused(t *testing.T) {
-	c := unnumberedBrain(t, app.Protocol1)
-	_, infoErr := c.Info(t.Context())
-	ordersErr := c.WatchDesiredState(t.Context(), "a", func(wire.CellDesiredState) error { return errors.New("took its orders") })
+	for _, p := range []app.PeerProtocol{0, app.OldestProtocol - 1} {
+		for _, code := range []string{"not_found", "malformed", "method_not_allowed"} {
+			c, _, _ := brainWithProtocol(t, p, code)
+			_, infoErr := c.Info(t.Context())
+			_, valuesErr := c.VariableValues(t.Context(), "shop")
 
-	for _, err := range []error{infoErr, ordersErr} {
-		if err == nil || !strings.Contains(err.Error(), app.UpgradePath) {
-			t.Errorf("got %v, want the way to upgrade", err)
+			for _, err := range []error{infoErr, valuesErr} {
+				if err == nil || !strings.Contains(err.Error(), app.UpgradePath) {
+					t.Errorf("protocol %d, %s: got %v, want the way to upgrade", p, code, err)
+				}
+			}
 		}
 	}
 }
 
 func TestOlderBrainGetsNoDryRunThatItWouldCarryOut(t *testing.T) {
-	if _, err := unnumberedBrain(t, app.Protocol2).DryRunRemoveUser(t.Context(), "ann"); !errors.Is(err, errors.ErrUnsupported) {
-		t.Errorf("got %v", err)
+	c, _, others := brainWithProtocol(t, 0, "not_found")
+	if _, err := c.DryRunRemoveUser(t.Context(), "ann"); !errors.Is(err, app.ErrConflict) || others.Load() > 0 {
+		t.Errorf("got %v after %d requests", err, others.Load())
 	}
 }
 
-func TestOlderBrainHasNoVariables(t *testing.T) {
-	if _, err := unnumberedBrain(t, app.Protocol2).Variables(t.Context()); !errors.Is(err, errors.ErrUnsupported) {
-		t.Errorf("got %v", err)
+func TestSupportedBrainIsAskedForItsProtocolOnce(t *testing.T) {
+	c, infos, _ := brainWithProtocol(t, app.OldestProtocol, "not_found")
+	for range 2 {
+		if _, err := c.Variables(t.Context()); !errors.Is(err, app.ErrNotFound) || infos.Load() != 1 {
+			t.Errorf("got %v after %d questions", err, infos.Load())
+		}
 	}
 }

@@ -16,12 +16,12 @@ const settingsTimeout = 2 * time.Minute
 
 // Settings returns the cluster's settings that are in force.
 func (c *Client) Settings(ctx context.Context) (api.Settings, error) {
-	return callNew(ctx, c, "a setting of the running cluster", api.GetSettings, nil)
+	return call(ctx, c, api.GetSettings, nil)
 }
 
 // ChangeSettings changes some settings, and returns all of them once they are in force.
 func (c *Client) ChangeSettings(ctx context.Context, changes api.Settings) (api.Settings, error) {
-	want, err := callNew(ctx, c, "a setting of the running cluster", api.ChangeSettings, changes)
+	want, err := call(ctx, c, api.ChangeSettings, changes)
 	if err != nil {
 		return nil, err
 	}
@@ -40,5 +40,5 @@ func (c *Client) ChangeSettings(ctx context.Context, changes api.Settings) (api.
 
 // Hosts returns the host names of apps, with their certificates.
 func (c *Client) Hosts(ctx context.Context) ([]app.RoutedHost, error) {
-	return callNew(ctx, c, "the list of host names", api.ListHosts, nil)
+	return call(ctx, c, api.ListHosts, nil)
 }

@@ -16,9 +16,6 @@ import (
 func (c *Client) UploadDeploy(ctx context.Context, r api.DeployUpload, write func(io.Writer) error) (app.Deploy, error) {
 	e := api.UploadDeploy.With("name", r.Name).With("compose", r.Compose).With("reset", r.Reset)
 	if r.Rehearse != nil {
-		if err := c.RequireProtocol(ctx, app.Protocol6, "a rehearsal"); err != nil && *r.Rehearse { // an old brain would ignore it
-			return app.Deploy{}, err
-		}
 		e = e.With("rehearse", strconv.FormatBool(*r.Rehearse))
 	}
 	if r.Branch != "" {
@@ -28,25 +25,19 @@ func (c *Client) UploadDeploy(ctx context.Context, r api.DeployUpload, write fun
 		}
 		e = e.With("branch", r.Branch).With("image", images).With("no_files", r.NoFiles)
 	}
-	return upload(ctx, c, "deploying a directory", e, write)
+	return upload(ctx, c, e, write)
 }
 
 // ImportVolume makes a volume from the tar stream that write makes. The result has its cell, and the new name of a replaced volume.
 func (c *Client) ImportVolume(ctx context.Context, r api.VolumeImport, write func(io.Writer) error) (app.VolumeProgress, error) {
 	name, own, _ := strings.Cut(r.Volume.String(), "/")
 	e := api.ImportVolume.At(name).With("volume", own).With("cell", r.Cell).With("replace", r.Replace)
-	return upload(ctx, c, "importing a volume", e, write)
+	return upload(ctx, c, e, write)
 }
 
 // upload sends what write makes as a gzipped body. If write fails, the body is cut off, so that the brain keeps nothing, and the error
 // is write's.
-func upload[Out any](
-	ctx context.Context, c *Client, feature string, e api.Endpoint[api.None, Out], write func(io.Writer) error,
-) (out Out, err error) {
-	if err := c.RequireProtocol(ctx, app.Protocol4, feature); err != nil {
-		return out, err
-	}
-
+func upload[Out any](ctx context.Context, c *Client, e api.Endpoint[api.None, Out], write func(io.Writer) error) (out Out, err error) {
 	body, w := io.Pipe()
 	written := make(chan error, 1)
 	go func() {

@@ -5,7 +5,6 @@ import (
 	"net/http"
 
 	"lattice/api"
-	"lattice/app"
 )
 
 // Users returns all users, except for the holder of the admin token.
@@ -28,17 +27,17 @@ func (c *Client) RemoveUser(ctx context.Context, name string) error {
 	return send(ctx, c, api.RemoveUser.At(name), nil)
 }
 
-// DryRunChangeUser returns the predicted effect of ChangeUser, or errors.ErrUnsupported if the brain is too old.
+// DryRunChangeUser returns the predicted effect of ChangeUser.
 func (c *Client) DryRunChangeUser(ctx context.Context, name string, r api.UserChange) (api.NewUser, error) {
-	if err := c.RequireProtocol(ctx, app.Protocol3, "a dry run for users"); err != nil { // older brains would make the change
+	if err := c.CheckProtocol(ctx); err != nil { // an unsupported brain would make the change
 		return api.NewUser{}, err
 	}
 	return call(ctx, c, api.DryRunChangeUser.At(name), r)
 }
 
-// DryRunRemoveUser returns the predicted effect of RemoveUser, or errors.ErrUnsupported if the brain is too old.
+// DryRunRemoveUser returns the predicted effect of RemoveUser.
 func (c *Client) DryRunRemoveUser(ctx context.Context, name string) (api.RemovedUser, error) {
-	if err := c.RequireProtocol(ctx, app.Protocol3, "a dry run for users"); err != nil { // older brains would make the change
+	if err := c.CheckProtocol(ctx); err != nil { // an unsupported brain would make the change
 		return api.RemovedUser{}, err
 	}
 	return call(ctx, c, api.DryRunRemoveUser.At(name), nil)

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"errors"
 
@@ -11,15 +10,13 @@ import (
 
 // Variables returns the variables of all projects, without their values.
 func (c *Client) Variables(ctx context.Context) ([]app.Variable, error) {
-	all, err := call(ctx, c, api.ListVariables, nil)
-	return all, c.explainOldBrain(ctx, err)
+	return call(ctx, c, api.ListVariables, nil)
 }
 
-// VariableValues returns the values that a deploy of a project can use. There are none if the brain has version 0.2.0,
-// or if the user can't deploy that project anyway.
+// VariableValues returns the values that a deploy of a project can use. There are none if the user can't deploy that project anyway.
 func (c *Client) VariableValues(ctx context.Context, project string) (app.ProjectVariables, error) {
 	vars, err := call(ctx, c, api.GetVariables.At(project), nil)
-	if errors.Is(err, app.ErrNotFound) || errors.Is(err, app.ErrForbidden) || errors.Is(err, errors.ErrUnsupported) {
+	if errors.Is(err, app.ErrNotFound) || errors.Is(err, app.ErrForbidden) {
 		return app.ProjectVariables{}, nil
 	}
 	return vars, err
@@ -28,20 +25,11 @@ func (c *Client) VariableValues(ctx context.Context, project string) (app.Projec
 // ChangeVariables returns the releases that a change has begun, without waiting for them. The change is stored when one
 // of them succeeds, or at once if there are none.
 func (c *Client) ChangeVariables(ctx context.Context, project string, change app.VariablesChange) ([]app.Deploy, error) {
-	releases, err := call(ctx, c, api.ChangeVariables.At(project), change)
-	return releases, c.explainOldBrain(ctx, err)
+	return call(ctx, c, api.ChangeVariables.At(project), change)
 }
 
 // PurgeVariables deletes the variables and the releases of a project, or returns ErrConflict if it still has apps.
 func (c *Client) PurgeVariables(ctx context.Context, project string) error {
 	_, err := call(ctx, c, api.PurgeVariables.At(project), nil)
-	return c.explainOldBrain(ctx, err)
-}
-
-// explainOldBrain replaces the error of a brain that is too old to have variables and catalogues. err may be nil.
-func (c *Client) explainOldBrain(ctx context.Context, err error) error {
-	if !errors.Is(err, app.ErrNotFound) {
-		return err
-	}
-	return cmp.Or(c.RequireProtocol(ctx, app.Protocol4, "that"), err)
+	return err
 }

@@ -46,10 +46,6 @@ func (c *Client) RestoreVolume(
 
 // UndoRestore puts back a volume that a restore has replaced. The result names the volumes that were set aside in turn.
 func (c *Client) UndoRestore(ctx context.Context, id string, r api.VolumeUndoRequest) (app.VolumeProgress, error) {
-	if err := c.RequireProtocol(ctx, app.Protocol3, "undoing a restore"); err != nil {
-		return app.VolumeProgress{}, err
-	}
-
 	return copyVolume(ctx, c, api.UndoRestore.At(id), r, func(app.VolumeProgress) {})
 }
 

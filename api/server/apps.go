@@ -256,7 +256,7 @@ func (s *server) prepareUpdate(c *gin.Context, r *api.UpdateRequest) error {
 		return err
 	}
 	if isUnmerged {
-		r.App = merge.DeployOfOldClient(r.App, now.App)
+		r.App = merge.DeployUnmerged(r.App, now.App)
 		if err := r.App.Validate(); err != nil {
 			return fmt.Errorf("the change conflicts with routes that were set by hand, which 'ltc status %s' lists: %w", name, err)
 		}

@@ -120,7 +120,7 @@ func TestLoginsOnAFullDisk(t *testing.T) {
 	}
 }
 
-// Apps may have collected the cookies of version 0.2.0.
+// Apps may have collected sessions that were issued as cookies.
 func TestSessionsOfCookiesAreOver(t *testing.T) {
 	const cookie = "LEAKED"
 	db := &countingStore{}

@@ -18,7 +18,7 @@ type Assignment struct {
 	Volumes []app.AssignedVolume `json:"volumes,omitempty"` // the named volumes of App.Volumes
 
 	// ChangedAt is when the app got its current revision. A cell keeps the first value that it gets for an instance. It's zero for
-	// tasks, and with version 0.2.0.
+	// tasks, and in a cell's record that was saved without it.
 	ChangedAt time.Time `json:"changed_at,omitzero"`
 
 	Update app.UpdateSnapshot `json:"update,omitzero"`
@@ -119,8 +119,6 @@ type CellReport struct {
 	NoSnapshots string `json:"no_snapshots,omitempty"` // why snapshots are unavailable, with advice
 
 	HostResources app.HostResources `json:"host,omitzero"`
-
-	KeepsContainers bool `json:"keeps_containers,omitempty"` // always true; only brains of Protocol2 read it
 
 	Tunnel app.Tunnel `json:"tunnel,omitzero"`
 	Node   app.Node   `json:"node,omitzero"`

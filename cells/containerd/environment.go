@@ -72,7 +72,7 @@ func (r *Runtime) fullSpec(ctx context.Context, c client.Container) (spec *specs
 		return nil, err
 	}
 
-	// A container that has run since before 0.2.0 has VCAP_SERVICES in a file for lattice-init.
+	// A container whose lattice-init was started with -env has VCAP_SERVICES in a file.
 	if p := spec.Process; len(p.Args) > 1 && p.Args[0] == cells.InitPath && p.Args[1] == "-env" {
 		var variable []byte
 		err := safefs.In(r.secretsDir(c.ID()), func(dir *safefs.Dir) (err error) {

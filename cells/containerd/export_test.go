@@ -13,7 +13,7 @@ func (r *Runtime) StopSpareShim() {
 	}
 }
 
-// RemoveFingerprints makes the unpacked layers look as if they were unpacked before 0.2.0.
+// RemoveFingerprints makes the unpacked layers look as if they were unpacked without being synced and labelled.
 func (r *Runtime) RemoveFingerprints(ctx context.Context) error {
 	store := r.client.SnapshotService(r.snapshotter)
 	r.intactLayers.Clear()

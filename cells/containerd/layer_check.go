@@ -22,7 +22,7 @@ import (
 // containerd syncs the record of an unpacked layer, but not the layer's files, which can be empty after a power cut.
 // This file syncs a layer's files first, and checks the files before use.
 
-// Labels of an unpacked layer. Layers from before 0.2.0 have none, and may never have reached the disk.
+// Labels of an unpacked layer. A layer without them may never have reached the disk.
 const (
 	labelDir         = "lattice/dir"         // the directory with its files, relative to Config.Root
 	labelFingerprint = "lattice/fingerprint" // of that directory

@@ -114,7 +114,7 @@ func (r *Runtime) thaw(ctx context.Context, guid string) error {
 	return nil
 }
 
-// resumeTask resumes a container that version 0.2.0 has paused through containerd. Its shim refuses commands until then.
+// resumeTask resumes a container that was found paused through containerd. Its shim refuses commands until then.
 func (r *Runtime) resumeTask(ctx context.Context, guid string) error {
 	if _, paused := r.pausedTasks.Load(guid); !paused {
 		return nil

@@ -36,7 +36,7 @@ const (
 	labelApp        = "lattice/app"
 	labelIndex      = "lattice/index"
 	labelIDBase     = "lattice/id-base"  // first host user ID
-	labelIDOwner    = "lattice/id-owner" // see idOwner; containers from before 0.2.0 have none
+	labelIDOwner    = "lattice/id-owner" // see idOwner; a container may lack it
 	labelAttachment = "lattice/lease"    // JSON
 	labelStarted    = "lattice/started"  // RFC 3339
 	labelBuild      = "lattice/build"    // cells.BuildKind

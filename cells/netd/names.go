@@ -74,7 +74,7 @@ func newNames(c *control.Config) names {
 		}
 	}
 
-	// Apps from before 0.2.0 may share a name across projects. No project may get the connections that are meant for another.
+	// Stored apps may still share a name across projects. No project may get the connections that are meant for another.
 	maps.DeleteFunc(n.scopes[wholeCluster], func(_ string, all []holder) bool {
 		return slices.ContainsFunc(all, func(h holder) bool { return app.ProjectOf(h.App) != app.ProjectOf(all[0].App) })
 	})

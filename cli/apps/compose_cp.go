@@ -61,7 +61,7 @@ func (k *composeCopy) run(cmd *cobra.Command, args []string) error {
 	}
 	if away {
 		r := sessions.Request{Kind: sessions.KindRead, Path: fromRoot(fromPath), User: "0"}
-		r.KeepLink = !k.follow && containers[0].Instance.IsKept() // a container from before 0.2.0 can't do that
+		r.KeepLink = !k.follow && containers[0].Instance.IsKept() // other containers can't do that
 		return k.report(containers[0], args, copyFrom(ctx, k.st, targetOf(e, containers[0].Instance), r, args[1], false))
 	}
 	if args[0] == "-" && len(containers) > 1 {

@@ -51,7 +51,7 @@ func variablesTable(all []app.Variable) *cmdutil.Table {
 			from = cmp.Or(v.File, "the shell") + " in " + v.From
 		}
 		if v.Repository != "" {
-			from = "version 0.2.0, only for " + v.Repository
+			from = "only for " + v.Repository
 		}
 		t.Row(cmdutil.Styled(v.Name, cmdutil.Bold), v.Project, cmdutil.LocalTime(v.UpdatedAt), v.User, from)
 	}

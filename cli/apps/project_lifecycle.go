@@ -108,7 +108,7 @@ Variables, secrets, backups and users' rights always stay, so that the project c
 	yes := cmd.Flags().BoolP("force", "f", false, "don't ask for confirmation")
 
 	return onProject(st, cmd, func(ctx context.Context, e *apply.Engine, p apply.ProjectContents) error {
-		forks, _ := e.Brain.Forks(ctx) // only for advice, and an older brain has none
+		forks, _ := e.Brain.Forks(ctx) // only for advice
 		if slices.ContainsFunc(forks, func(f app.ForkStatus) bool { return f.Name == p.Name }) {
 			return &cmdutil.Failure{
 				Code: cmdutil.ExitCommand, Err: errors.New(p.Name + " is a fork"),

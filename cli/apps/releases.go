@@ -95,7 +95,7 @@ func releasesTable(all []app.Deploy) *cmdutil.Table {
 		if d.Ended() {
 			took = human.Age(d.EndedAt.Sub(d.CreatedAt))
 		}
-		number := d.ID // version 0.2.0 gave no numbers
+		number := d.ID // a deploy that isn't a release has no number
 		if d.Number != 0 {
 			number = strconv.Itoa(d.Number)
 		}

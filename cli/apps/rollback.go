@@ -131,7 +131,7 @@ func rollBackProject(cmd *cobra.Command, st *cmdutil.Streams, r app.ProjectRollb
 
 	d, err := b.RollBackProject(ctx, r)
 	if err != nil {
-		return fmt.Errorf("roll back the project %s: %w", r.Project, cmp.Or(b.RequireProtocol(ctx, app.Protocol4, "that"), err))
+		return fmt.Errorf("roll back the project %s: %w", r.Project, err)
 	}
 
 	progress := fmt.Sprintf("'%s release show %s' shows the progress", st.Program, d.ID)

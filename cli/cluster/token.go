@@ -131,7 +131,7 @@ func expiryText(at time.Time) string {
 // allTokens returns the named tokens and the join tokens that the caller may see.
 func allTokens(ctx context.Context, c *client.Client) ([]app.NamedToken, []api.JoinTokenStatus, error) {
 	named, err := c.NamedTokens(ctx)
-	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
+	if err != nil {
 		return nil, nil, fmt.Errorf("list the tokens: %w", err)
 	}
 

@@ -344,10 +344,10 @@ backup plans stay with their project or the cluster. A new user with the same na
 	return cmd
 }
 
-// removeUser returns the effects of the removal, which are unknown if the brain is old or the record is damaged.
+// removeUser returns the effects of the removal, which are unknown if the record is damaged.
 func removeUser(ctx context.Context, c *client.Client, name string, dryRun bool) (api.RemovedUser, error) {
 	removed, err := c.DryRunRemoveUser(ctx, name)
-	isUnknown := errors.Is(err, errors.ErrUnsupported) || errors.Is(err, app.ErrNotFound)
+	isUnknown := errors.Is(err, app.ErrNotFound)
 	if dryRun || (err != nil && !isUnknown) {
 		return removed, err
 	}

@@ -82,8 +82,8 @@ func (in ClusterInput) checkVersions() app.Finding {
 func (in ClusterInput) checkProtocols() []app.Finding {
 	const check = "upgrade"
 	if refused := app.Lagging(app.OldestProtocol, in.Brains, in.Cells); len(refused) > 0 {
-		return []app.Finding{broken(check, "upgrade these machines to version 0.2.0 (commit 8863a4f7), and then to this version",
-			"machines with a version before 0.2.0 can't be managed: %s", JoinSome(refused))}
+		return []app.Finding{broken(check, "upgrade these machines to version 0.3.0 (commit c70caecc), and then to this version",
+			"machines with a version before 0.3.0 can't be managed: %s", JoinSome(refused))}
 	}
 
 	if lagging := app.Lagging(app.CurrentProtocol, in.Brains, in.Cells); len(lagging) > 0 {

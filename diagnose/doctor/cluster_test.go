@@ -115,7 +115,7 @@ func TestCluster(t *testing.T) {
 
 func TestLaggingMachinesAreNamed(t *testing.T) {
 	for protocol, want := range map[app.PeerProtocol]string{
-		app.Protocol1: "can't be managed: cell a", app.Protocol2: "are upgraded: cell a", app.CurrentProtocol: "",
+		app.UnnumberedProtocol: "can't be managed: cell a", app.CurrentProtocol: "",
 	} {
 		cell := healthyCell("a")
 		cell.Protocol = protocol

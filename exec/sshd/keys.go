@@ -82,7 +82,7 @@ func (k HostKey) Fingerprint() string { return ssh.FingerprintSHA256(k.signer.Pu
 type Key struct {
 	Name    string // unique among the keys of User
 	User    string
-	UserID  string // empty for keys stored by version 0.2.0 or earlier
+	UserID  string // empty if only the user's name was stored
 	Created time.Time
 
 	public ssh.PublicKey

@@ -32,6 +32,9 @@ func (b *brain) withProtocols(all []app.Brain) []app.Brain {
 // brainsForPlans implements scheduler.Config.Brains.
 func (b *brain) brainsForPlans() []app.Brain {
 	all, _ := b.quorum.Brains()
+	if len(all) == 1 {
+		return nil // it has no peers to compare with
+	}
 	return b.withProtocols(all)
 }
 

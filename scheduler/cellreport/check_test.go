@@ -138,7 +138,7 @@ func TestRouterCantCancelTheRequestsOfOthers(t *testing.T) {
 var decided = map[reflect.Type]struct{ checked, own string }{
 	reflect.TypeFor[wire.CellReport](): {
 		checked: "Cell Instances Strays Volumes Problems Tunnel",
-		own: "Images HostStatus Snapshots NoSnapshots HostResources KeepsContainers Node Checksum Usage DiskFault " +
+		own: "Images HostStatus Snapshots NoSnapshots HostResources Node Checksum Usage DiskFault " +
 			"Fences Leases Lapses", // only read from the cells that a volume's record names
 	},
 	reflect.TypeFor[app.Instance](): {

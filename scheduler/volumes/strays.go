@@ -26,7 +26,7 @@ func (s *State) Adopt(step *Step, cell string, stray wire.Assignment) error {
 	for _, m := range stray.App.NamedVolumes() {
 		key := m.Key(stray.App.Name, stray.Index)
 		current, exists := s.withKey(key, next.Change)
-		id := current.ID // cells of version 0.2.0 don't name the volumes
+		id := current.ID // if the stray doesn't name its volumes
 		if i := slices.IndexFunc(stray.Volumes, func(v app.AssignedVolume) bool { return v.Name == m.Source }); i >= 0 {
 			id = stray.Volumes[i].ID
 		}

@@ -15,7 +15,7 @@ var errMissing = app.Conflict("the earlier backups are missing")
 
 // A sighting says where a repository was last seen.
 type sighting struct {
-	Location     string    `json:"location,omitempty"` // empty in the records of version 0.2.0
+	Location     string    `json:"location,omitempty"` // empty if it wasn't recorded
 	Brain        string    `json:"brain,omitempty"`    // whose own disk has the location; empty if it's shared
 	MissingSince time.Time `json:"missing_since,omitzero"`
 }

@@ -162,7 +162,7 @@ func TestCommitOnlyHasWhatWasGranted(t *testing.T) {
 	must(c.ChangeProject(ctx, "shop", api.ProjectChange{Repository: repo.URL, Allow: permission}))(t)
 	expectShop(t, c, syncCommit(t, c, repo, shopFile("2")+ports), "2", "none")
 
-	// This is the state after an upgrade from 0.2.0.
+	// An upgraded cluster can be in this state.
 	must(c.ChangeProject(ctx, "shop", api.ProjectChange{Repository: repo.URL, Disallow: permission}))(t)
 	expectShop(t, c, syncCommit(t, c, repo, shopFile("3")+ports), "3", "none")
 	if found := fmt.Sprint(must(c.Diagnose(ctx))(t)); !strings.Contains(found, "allow shop ports --repository "+repo.URL) {

@@ -113,7 +113,7 @@ func (g *busyGuestbook) check(when string) {
 	t.Logf("%s, %s has all %d confirmed rows", when, g.name, len(want))
 }
 
-// TestDeploysLoseNoRows takes PostgreSQL through the deploys that lost its data in 0.2.0, under constant writes.
+// TestDeploysLoseNoRows takes PostgreSQL through the deploys that could lose its data, under constant writes.
 func TestDeploysLoseNoRows(t *testing.T) {
 	t.Parallel()
 	must := func(err error) {

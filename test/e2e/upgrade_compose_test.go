@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 )
 
-// Compose projects of version 0.2.0 keep their data and their images, whether they run during the upgrade or are down.
+// Compose projects of version 0.3.0 keep their data and their images, whether they run during the upgrade or are down.
 func TestUpgradeKeepsComposeProjects(t *testing.T) {
 	t.Parallel()
 	base := olderBinary(t)
@@ -66,8 +66,7 @@ func TestUpgradeKeepsComposeProjects(t *testing.T) {
 	h.pushImage("10.99.0.1:5000/box:1", newer)
 
 	l.binary = now
-	_, _, refusal := h.lattice(in("blog", "up", "-d")...)
-	has(t, refusal, "deploying db.blog with this version")
+	h.ltc(in("wiki", "up", "-d")...) // the new client works with the old brain
 
 	old.stop()
 	h.up()
@@ -93,7 +92,7 @@ func TestUpgradeKeepsComposeProjects(t *testing.T) {
 	}
 
 	// The old client's deploy keeps a route and its protection, and its update can still remove that.
-	h.ltc("update", "db.blog", "--add-route", "blog.example.com:80", "--route-option", "allow=192.0.2.0/24")
+	h.ltc("update", "db.blog", "--add-route", "blog.example.com:80", "--route-option", "allow=192.0.3.0/24")
 	l.binary = base
 	h.ltc(in("blog", "up", "-d")...)
 	h.ltc(in("blog", "up", "-d")...)

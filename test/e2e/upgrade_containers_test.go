@@ -44,26 +44,18 @@ func TestUpgradeRestartsNoContainer(t *testing.T) {
 	start(early, "cell", "--zone", "z1")
 	h.ltc("create", "on-new-cell", "lattice/hello", "--zone", "z1") // so the cell has got its orders, and has reported
 	states.expectUnchanged("the cell's upgrade")
-	_, _, refusal := h.lattice("update", "on-new-cell", "--allow-overlap")
-	has(t, refusal, "upgrade Lattice on all machines")
+	h.ltc("update", "on-new-cell", "--allow-overlap", "-e", "STEP=1")
 
 	brainProc.stop()
 	start(h, "brain")
 	h.ltc("restart", "on-new-cell")
 	h.ltc("create", "on-old-cell", "lattice/hello", "--zone", "z2")
 	states.expectUnchanged("the brain's upgrade")
-	has(t, h.ltc("cells"), "(outdated)")
-	_, _, refusal = h.lattice("update", "on-new-cell", "--allow-overlap")
-	has(t, refusal, "upgrade Lattice on cell c2")
+	h.ltc("update", "on-old-cell", "--allow-overlap", "-e", "STEP=2")
 
 	lateProc.stop()
 	start(late, "cell", "--zone", "z2")
-	eventually(t, time.Minute, "new features work", func() string {
-		if code, _, refusal := h.lattice("update", "on-new-cell", "--allow-overlap"); code != 0 {
-			return refusal
-		}
-		return ""
-	})
+	h.ltc("restart", "on-old-cell")
 	states.expectUnchanged("the whole upgrade")
 	states.expectUsable(early)
 }

@@ -14,9 +14,9 @@ import (
 	"lattice/app"
 )
 
-// baseBinary is version 0.2.0, unless $LATTICE_E2E_BASE names another; `make
+// baseBinary is version 0.3.0, unless $LATTICE_E2E_BASE names another; `make
 // test-long-deps` builds it from git's history.
-const baseBinary = "../../build/base/8863a4f7/bin/lattice"
+const baseBinary = "../../build/base/c70caecc/bin/lattice"
 
 // olderBinary returns the absolute path of the version to upgrade from.
 func olderBinary(t *testing.T) string {
@@ -68,9 +68,8 @@ func TestUpgradeFromAnOlderBuild(t *testing.T) {
 		ltc user add ann --role viewer > /root/ann`)
 
 	state := func() []string {
-		out := brain.sh(`ltc export hello notes --show-env | grep -v "memory_mb: 128" # 0.2.0 leaves its default out
-			for list in "revisions hello" schedules "user list" "target list"; do ltc $list -o json; done |
-				sed -e '/^    "id":/d' -e 's/,$//' # users get their IDs with the upgrade
+		out := brain.sh(`ltc export hello notes --show-env
+			for list in "revisions hello" schedules "user list" "target list"; do ltc $list -o json; done
 			ltc status notes -o json | grep guid
 			ltc volumes -o json | grep -E '"(app|name|index|id|cell|state|folder)"' | tr -d ,
 			ltc cp notes:/data/note /root/back; cat /root/back; rm /root/back`)
@@ -114,7 +113,7 @@ func TestUpgradeFromAnOlderBuild(t *testing.T) {
 	brain.sh("lattice uninstall --delete-data")
 }
 
-// TestUpgradeKeepsImageVolumes: what an app has written to a volume of its image under version 0.2.0 is still there
+// TestUpgradeKeepsImageVolumes: what an app has written to a volume of its image under version 0.3.0 is still there
 // after the upgrade and a restart, and its TCP route still works.
 func TestUpgradeKeepsImageVolumes(t *testing.T) {
 	t.Parallel()
@@ -192,7 +191,7 @@ func TestUpgradeLeavesTooOldDataAlone(t *testing.T) {
 	before := list()
 	for _, command := range []string{"up", "up --detach", "brain", "cell --join 10.99.0.2 --token x", "tunnel", "down"} {
 		_, _, refusal := h.lattice(strings.Fields(command)...)
-		has(t, refusal, app.UpgradePath)
+		has(t, refusal, app.DataUpgradePath)
 		sameLines(t, "after "+command, before, list())
 	}
 }

@@ -48,7 +48,7 @@ type Record struct {
 	Container app.ContainerStatus `json:"container,omitzero"` // only for Compose services
 	Run       app.AttemptStatus   `json:"run,omitzero"`       // only for tasks; StartedAt is saved before the container starts
 
-	// Ended is how version 0.2.0 recorded that an app's instance is Idle. Restore converts the field.
+	// Ended is no longer written, and means that an app's instance is Idle. Restore converts the field.
 	Ended *app.Instance `json:"ended,omitempty"`
 }
 

@@ -72,7 +72,7 @@ func (r *Runner) checkChange(who app.Principal, project string, change app.Varia
 		}
 	}
 
-	return r.cfg.Scheduler.RequireProtocol(app.Protocol4, "changing variables")
+	return nil
 }
 
 // affectedBy returns the releases to make again. Of several sets, those that use none of the variables are left alone.

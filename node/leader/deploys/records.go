@@ -60,7 +60,7 @@ type record struct {
 	RolledBack   bool              `json:"rolled_back,omitempty"`  // the project was rolled back since that commit
 }
 
-// A formerEntry is what version 0.2.0 stored instead of a journal.
+// A formerEntry is what an unfinished deploy that isn't a release has instead of a journal.
 type formerEntry struct {
 	Name string `json:"name"`
 	state

@@ -64,7 +64,7 @@ func chooseTarget(project string, newestFirst []record, number int) (record, err
 	}
 
 	if slices.ContainsFunc(newestFirst, func(rec record) bool { return rec.Number == 0 }) {
-		advice = "deploys of version 0.2.0 aren't releases, so roll back each app with 'ltc rollback APP'"
+		advice = "deploys without a number aren't releases, so roll back each app with 'ltc rollback APP'"
 	}
 	return record{}, app.Invalid("the project %s has no earlier release to go back to: %s", project, advice)
 }

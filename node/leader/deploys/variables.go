@@ -154,10 +154,10 @@ func (r *Runner) AddVariables(by app.Owner, project string, values map[string]st
 	})
 }
 
-// AdoptVariables stores the variables that version 0.2.0 has kept with a repository. They stay limited to that repository.
+// AdoptVariables stores the variables that were kept with a repository. They stay limited to that repository.
 func (r *Runner) AdoptVariables(by app.Owner, project, repository string, values map[string]string) error {
 	if who, err := r.user(by.Name, by.ID); err == nil {
-		by = who.Owner() // version 0.2.0 stored no IDs
+		by = who.Owner() // the record may have no ID
 	}
 
 	return r.editVariables(project, "", func(vars app.ProjectVariables) (app.ProjectVariables, error) {

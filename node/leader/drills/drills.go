@@ -141,6 +141,5 @@ func (s *Set) checkProject(who app.Principal, project string) error {
 	case !s.hasApps(project):
 		return app.Invalid("the project %.100s has no apps to try a backup with: choose another one with --project", project)
 	}
-	return cmp.Or(who.CheckEdit(project), s.cfg.Scheduler.RequireProtocol(app.Protocol6, "a restore drill"),
-		fork.CheckAccess(who, p, s.cfg.Forks.DataOf(p)))
+	return cmp.Or(who.CheckEdit(project), fork.CheckAccess(who, p, s.cfg.Forks.DataOf(p)))
 }

@@ -99,9 +99,6 @@ func newProject(parent app.Project, who app.Principal, r app.ForkRequest, passwo
 // prepare returns the order for a fork, or why the principal of ctx can't have it. It modifies p.Fork, and stores nothing.
 func (m *Manager) prepare(ctx context.Context, p app.Project) (o order, err error) {
 	o = order{project: p, parent: m.parentOf(p), apps: m.appsIn(p.Fork.Parent)}
-	if err := m.cfg.Scheduler.RequireProtocol(app.Protocol6, "forking a project"); err != nil {
-		return o, err
-	}
 	if o.parent.Fork != nil {
 		return o, app.Invalid("%s is a fork itself: fork its parent %s instead", o.parent.Name, o.parent.Fork.Parent)
 	}

@@ -91,7 +91,7 @@ func (im *Images) Pull(ctx context.Context, r api.PullRequest) (app.ImageTag, er
 	return im.Registry.Pull(ctx, r.Project, r.Name, o)
 }
 
-// wasDownBeforeTags reports whether a project has volumes that were left behind before 0.2.0. There was no service to adopt
+// wasDownBeforeTags reports whether a project has volumes that were left behind before it had tags. There was no service to adopt
 // tags from, but their data depends on the version all the same.
 func (im *Images) wasDownBeforeTags(project string) bool {
 	return project != app.DefaultProject && slices.ContainsFunc(im.sched.Volumes().List(), func(v app.VolumeStatus) bool {

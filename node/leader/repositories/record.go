@@ -18,11 +18,11 @@ type record struct {
 	ID        string `json:"id"`      // assigned when a project gets a repository, and unchanged until the repository is removed
 	Version   string `json:"version"` // new when the newest commit has to be deployed again
 	User      string `json:"user"`
-	Orphaned  bool   `json:"orphaned,omitempty"` // version 0.2.0 has given the name of User to somebody else
+	Orphaned  bool   `json:"orphaned,omitempty"` // there is no UserID, and somebody else has got the name of User
 	UserID    string `json:"user_id,omitempty"`
 	DeployKey string `json:"deploy_key,omitempty"`
 
-	VariablesMoved bool `json:"variables_moved,omitempty"` // the project has the variables; a leader with version 0.2.0 clears this
+	VariablesMoved bool `json:"variables_moved,omitempty"` // the project has the variables
 
 	progress
 }
@@ -41,10 +41,12 @@ type progress struct {
 }
 
 type secrets struct {
-	Variables map[string]string `json:"variables,omitempty"` // a copy of the project's, which only a leader with version 0.2.0 deploys
+	Variables map[string]string `json:"variables,omitempty"` // no longer written; see Set.moveVariables
 	Token     string            `json:"token,omitempty"`
 	SSHKey    string            `json:"ssh_key,omitempty"`
 	Webhook   string            `json:"webhook"`
+
+	env map[string]string // the variables that the project will have; set by Set.prepare, and not stored
 }
 
 // keep returns the secrets of want, with the values of had in place of app.HiddenValue.

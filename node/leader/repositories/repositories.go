@@ -96,7 +96,7 @@ func Open(cfg Config) (*Set, error) {
 	return s, nil
 }
 
-// moveVariables gives a project the variables that version 0.2.0 has stored with its repository.
+// moveVariables gives a project the variables that are still stored with its repository.
 func (s *Set) moveVariables(r record) error {
 	if r.VariablesMoved || len(r.Variables) == 0 {
 		return nil
@@ -208,7 +208,7 @@ func (s *Set) Put(ctx context.Context, user string, want app.Repository) (app.Re
 		now, exists := s.records.Get(want.Project)
 		next.ID = cmp.Or(now.ID, rand.Text())
 		next.Version = rand.Text()
-		if exists && now.Version == old.Version && now.deploysLike(next) && maps.Equal(before.Env(), sec.Variables) {
+		if exists && now.Version == old.Version && now.deploysLike(next) && maps.Equal(before.Env(), sec.env) {
 			next.Version = now.Version
 			next.progress = now.progress
 		}
@@ -264,7 +264,7 @@ func (s *Set) prepare(ctx context.Context, user string, want app.Repository) (r 
 				v.User, name, v.Repository)
 		}
 	}
-	sec.Variables = vars.Env()
+	sec.env = vars.Env()
 	want.UnsetVariables = nil
 
 	r = record{Repository: want, User: user, UserID: app.PrincipalFromContext(ctx).ID, VariablesMoved: true}

@@ -70,7 +70,7 @@ func (m *Manager) Templates() (all []app.ServiceTemplate) {
 // earlier call that was interrupted.
 func (m *Manager) Create(ctx context.Context, name string, r api.ServiceRequest, check server.AppCheck) error {
 	t, err := database.Find(r.Template)
-	if err := cmp.Or(err, m.cfg.Scheduler.RequireProtocol(app.Protocol5, "creating a database")); err != nil {
+	if err != nil {
 		return err
 	}
 	unlock, err := m.lock(name)

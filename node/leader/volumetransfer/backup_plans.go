@@ -134,7 +134,7 @@ func (b *Backups) Problems() []app.Problem {
 		})
 	}
 
-	if !b.repos.HasPassphrase() && b.vc.volumes.HasBackupPlans() { // the plans are from before 0.2.0
+	if !b.repos.HasPassphrase() && b.vc.volumes.HasBackupPlans() { // see archiveAsPlanned
 		all = append(all, app.Problem{
 			What: "can't encrypt planned backups", Since: b.opened,
 			Error:   "there is no passphrase yet, so they are whole archives, and pause apps until they are written",

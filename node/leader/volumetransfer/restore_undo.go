@@ -14,10 +14,6 @@ const renameTimeout = 5 * time.Second
 // UndoRestore puts volumes that a restore has set aside back in their places, all at once. The result is the last line
 // of the progress.
 func (b *Backups) UndoRestore(ctx context.Context, ids []string) (app.VolumeProgress, error) {
-	if err := b.vc.sched.RequireProtocol(app.Protocol3, "undoing a restore"); err != nil {
-		return app.VolumeProgress{}, err
-	}
-
 	swaps, err := b.vc.volumes.PlanUndoRestore(ids)
 	if err != nil {
 		return app.VolumeProgress{}, err
@@ -59,7 +55,7 @@ func (b *Backups) renameOnCells(ctx context.Context, ids []string) {
 			continue // it was lost or deleted
 		}
 		if link, err := b.vc.open(ctx, v, sessions.KindRenameVolume, app.VolumeTransfer{}); err == nil {
-			_ = sessions.WaitEnd(link) // cells of 0.2.0 refuse it
+			_ = sessions.WaitEnd(link) // a failure does no harm
 			link.Close()
 		}
 	}

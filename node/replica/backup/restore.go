@@ -83,8 +83,8 @@ func RestoreWith(cfg config.Common, r io.Reader, replace bool, prepare func(*sto
 		return RestoreResult{}, fmt.Errorf("read the backup: %w", err)
 	}
 	if done.Format < backupFormat || run.HasOldBrain(fresh) {
-		return RestoreResult{}, app.Invalid("the backup is from a version of Lattice before 0.2.0: " +
-			"restore it with version 0.2.0 (commit 8863a4f7), start that once, and then upgrade to this version")
+		return RestoreResult{}, app.Invalid("the backup is from a version of Lattice before 0.2.0: restore it with version 0.2.0, %s",
+			app.DataUpgradePath)
 	}
 
 	done.Several = done.Several || quorum.Several(dir)

@@ -28,7 +28,7 @@ type options struct {
 func main() {
 	log.SetFlags(0)
 	var o options
-	flag.StringVar(&o.base, "base", "", "the binary of version 0.2.0")
+	flag.StringVar(&o.base, "base", "", "the binary of an older Lattice")
 	flag.IntVar(&o.mb, "mb", 4000, "how many files of 1 MiB the volume has")
 	flag.IntVar(&o.rounds, "rounds", 3, "how often 1% of the files are changed and backed up")
 	flag.Parse()
@@ -57,12 +57,12 @@ func (o options) run(ctx context.Context) error {
 
 	old, _, err := o.measure(ctx, o.base, false)
 	if err != nil {
-		return fmt.Errorf("version 0.2.0: %w", err)
+		return fmt.Errorf("the older Lattice: %w", err)
 	}
-	fmt.Printf("0.2.0:        %v\n", old)
+	fmt.Printf("older:        %v\n", old)
 
 	return json.NewEncoder(os.Stdout).Encode(map[string]float64{
-		"repeat_ratio_to_0_2":   lab.Round(lab.Median(ours.seconds[1:]) / lab.Median(old.seconds[1:])),
+		"repeat_ratio_to_base":  lab.Round(lab.Median(ours.seconds[1:]) / lab.Median(old.seconds[1:])),
 		"first_ratio_to_restic": lab.Round(ours.seconds[0] / alone.seconds[0]),
 		"extra_disk_ratio":      math.Round(1000*float64(ours.extraBytes)/float64(int64(o.mb+databaseMB)<<20)) / 1000,
 		"pause_ms":              math.Round(ours.pauseMS),

@@ -6,7 +6,7 @@ import (
 	"lattice/app"
 )
 
-// This file has the merges for version 0.2.0, which didn't record what a source said.
+// This file has the merges for apps and requests that have no record of what their source said.
 
 // LastFromSource returns the newest version of an app that is known to have no settings made by hand: the revision of a
 // commit, or the first revision. If neither is left, the result is a blank app.
@@ -45,9 +45,9 @@ func PossiblyOverridden(known, current, next app.App) []app.Change {
 	return Overridden(base, current, next)
 }
 
-// DeployOfOldClient returns what becomes of current when a client that doesn't merge sends the app of its file. The routes,
+// DeployUnmerged returns what becomes of current when a client that doesn't merge sends the app of its file. The routes,
 // passwords and allow lists that were set by hand stay. The rest is replaced, because the client waits for exactly that.
-func DeployOfOldClient(sent, current app.App) app.App {
+func DeployUnmerged(sent, current app.App) app.App {
 	next := sent
 	if record := sent.LastDeclared(); record.Estimated { // otherwise no file is known to manage the app
 		if sent.Compose {

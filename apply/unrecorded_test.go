@@ -41,7 +41,7 @@ func TestFirstDeployAfterAnUpgrade(t *testing.T) {
 	}
 }
 
-func TestDeployOfOldClient(t *testing.T) {
+func TestDeployUnmerged(t *testing.T) {
 	const site = "routes: [{host: web, " + annsPassword + "}, {host: a.org}]"
 	for name, tt := range map[string]struct {
 		last, have, sent, want string
@@ -60,7 +60,7 @@ func TestDeployOfOldClient(t *testing.T) {
 		a.Declared = app.Declare(parse(tt.last))
 
 		for range 2 {
-			a = merge.DeployOfOldClient(parse(tt.sent), a)
+			a = merge.DeployUnmerged(parse(tt.sent), a)
 			if missing := appdiff.Diff(a, parse(tt.want)); len(missing) > 0 {
 				t.Errorf("%s: these changes are missing: %v", name, missing)
 			}

@@ -10,7 +10,7 @@ import (
 	"lattice/app/merge"
 )
 
-// This file handles the first deploy of an app that version 0.2.0 has deployed, without a record of its source.
+// This file handles the first deploy of an app that has no record of its source.
 
 // readLastFromSource returns State.LastFromSource.
 func (e *Engine) readLastFromSource(ctx context.Context, f *Files, apps []app.Status) (map[string]app.App, error) {
