@@ -8,12 +8,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"lattice/test/needs"
 )
 
 func TestWorkTreeHasWhatGitWouldCommit(t *testing.T) {
-	if _, err := exec.LookPath("git"); err != nil {
-		t.Skip("it needs git")
-	}
+	needs.Programs(t, "git")
 
 	top := t.TempDir()
 	sh := func(dir, script string) string {

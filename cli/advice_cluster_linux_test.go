@@ -12,6 +12,7 @@ import (
 	"lattice/app"
 	"lattice/diagnose/explain"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 // A trouble is something that goes wrong, with the advice that ends it.
@@ -100,6 +101,7 @@ func (u user) look(e explain.Explanation) {
 }
 
 func TestAdviceHelps(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.NewWithCell(t)
 	u := newUser(t, c)
@@ -124,6 +126,7 @@ func TestAdviceHelps(t *testing.T) {
 }
 
 func TestAdviceOnVolumesHelps(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.New(t)
 	c.SetTunnels(true)
@@ -153,6 +156,7 @@ func TestAdviceOnVolumesHelps(t *testing.T) {
 }
 
 func TestWhatKeepsFailingIsReported(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	backups := filepath.Join(t.TempDir(), "backups")
 	c := clustertest.NewWithCell(t, "--volume-backups", backups)

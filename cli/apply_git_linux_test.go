@@ -9,9 +9,11 @@ import (
 	"lattice/app"
 	"lattice/test/clustertest"
 	"lattice/test/gittest"
+	"lattice/test/tier"
 )
 
 func TestApplyGit(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.NewWithCell(t)
 	repo := gittest.New(t)
@@ -69,6 +71,7 @@ func TestApplyGit(t *testing.T) {
 }
 
 func TestRefusedApplyGitFollowsNothing(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.NewWithCell(t)
 	repo := gittest.New(t)
@@ -98,6 +101,7 @@ func TestRefusedApplyGitFollowsNothing(t *testing.T) {
 }
 
 func TestFollowWarnsIfNoTagMatches(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.NewWithCell(t)
 	u := newUser(t, c)

@@ -5,9 +5,11 @@ import (
 	"testing"
 
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 func TestCatalog(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	all := []exchange{
 		{`mkdir -p t/wiki t/root taken; touch t/root/template.toml taken/notes

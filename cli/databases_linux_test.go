@@ -4,10 +4,12 @@ import (
 	"testing"
 
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 // The commands that need a real server are in the end-to-end tests.
 func TestDatabaseCommands(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	newUser(t, clustertest.NewWithCell(t)).play([]exchange{
 		{"ltc service templates -q", "mariadb\npostgres\nredis\nvalkey\n"},

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 // An exchange is a line for a shell, and a part of what it prints. A line that begins with "!" must fail.
@@ -35,6 +36,7 @@ func (u user) onNewLaptop() user {
 }
 
 func TestOpenFindsTheApp(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	newUser(t, clustertest.NewWithCell(t)).play([]exchange{
 		{"!ltc open --print", "there are no apps"},
@@ -51,6 +53,7 @@ func TestOpenFindsTheApp(t *testing.T) {
 }
 
 func TestDomainsOfApps(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	newUser(t, clustertest.NewWithCell(t)).play([]exchange{
 		{"ltc create web IMAGE; ltc create other IMAGE", ""},
@@ -69,6 +72,7 @@ func TestDomainsOfApps(t *testing.T) {
 }
 
 func TestRemovingAProjectKeepsItsData(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	newUser(t, clustertest.NewWithCell(t)).play([]exchange{
 		{"!ltc project stop shop", "has no apps, tasks, schedules or volumes"},
@@ -91,6 +95,7 @@ func TestRemovingAProjectKeepsItsData(t *testing.T) {
 }
 
 func TestLoggingIn(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	admin := newUser(t, clustertest.NewWithCell(t))
 	ann := admin.onNewLaptop()
@@ -132,6 +137,7 @@ func TestLoggingIn(t *testing.T) {
 }
 
 func TestWrongGuessesGetTheRightCommand(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	newUser(t, clustertest.NewWithCell(t)).play([]exchange{
 		{"ltc create web IMAGE; ltc create api.shop IMAGE; ltc create db.shop IMAGE -v data:/data", ""},

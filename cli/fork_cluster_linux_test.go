@@ -4,9 +4,11 @@ import (
 	"testing"
 
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 func TestForkCommands(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	inShop := "cd " + t.TempDir() + "; echo '{name: shop, services: {api: {image: IMAGE}}}' > compose.yaml; "
 	newUser(t, clustertest.NewWithCell(t)).play([]exchange{

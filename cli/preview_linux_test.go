@@ -6,9 +6,11 @@ import (
 	"testing"
 
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 func TestPreviewAndDrillCommands(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.NewWithCell(t)
 	u := newUser(t, c)

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lattice/cli/cmdutil"
+	"lattice/test/tier"
 )
 
 const quietCluster = `{
@@ -29,6 +30,7 @@ const quietCluster = `{
 // TestQuiet goes through all commands. With --quiet they print names and problems, and no progress,
 // hints or tables.
 func TestQuiet(t *testing.T) {
+	tier.Integration(t)
 	b := newTestTarget(t)
 	if err := b.load(strings.NewReader(quietCluster)); err != nil {
 		t.Fatal(err)

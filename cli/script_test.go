@@ -13,11 +13,20 @@ import (
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"lattice/test/tier"
 )
 
 var update = flag.Bool("update", false, "rewrite the expected output in testdata/script")
 
+// isolateNetwork is clustertest.IsolateNetwork, on the systems that have test clusters.
+var isolateNetwork = func() {}
+
 func TestMain(m *testing.M) {
+	if name := filepath.Base(os.Args[0]); name != "ltc" && name != "lattice" {
+		isolateNetwork()
+	}
+
 	completionTimeout = time.Minute // the machine may be busy
 	run := func() { os.Exit(Main(context.Background(), os.Args, os.Stdin, os.Stdout, os.Stderr)) }
 	testscript.Main(m, map[string]func(){"ltc": run, "lattice": run})
@@ -30,7 +39,10 @@ func TestMain(m *testing.M) {
 //	exits CODE ARGS...    runs a program that must end with CODE
 //	hold STEP TEXT        delays a step of the fake brain until the next "exits" has TEXT on its standard error
 //	perm PATH MODE        checks the permission of a file
+//
+//test:norace because it starts ltc over a thousand times
 func TestScripts(t *testing.T) {
+	tier.Integration(t)
 	testscript.Run(t, testscript.Params{
 		Dir:           "testdata/script",
 		UpdateScripts: *update,

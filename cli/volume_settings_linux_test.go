@@ -6,8 +6,9 @@ import (
 	"testing"
 
 	"lattice/app"
-	"lattice/cells/volumes/btrfs"
 	"lattice/test/clustertest"
+	"lattice/test/needs"
+	"lattice/test/tier"
 )
 
 // says runs a line that may fail, and checks what it prints. Its exit code is printed as "exit N".
@@ -33,9 +34,7 @@ func (u user) volume() app.VolumeStatus {
 
 // newVolumeUser returns a user whose app db.shop has a volume on the cell a.
 func newVolumeUser(t *testing.T) (user, *clustertest.Node) {
-	if err := btrfs.Check(); err != nil {
-		t.Skip(err)
-	}
+	needs.Btrfs(t)
 	c := clustertest.New(t)
 	u := newUser(t, c)
 	a := c.AddCell("a", clustertest.WithPeerPort)
@@ -45,6 +44,7 @@ func newVolumeUser(t *testing.T) (user, *clustertest.Node) {
 }
 
 func TestVolumesSet(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	u, _ := newVolumeUser(t)
 	for arguments, want := range map[string]string{
@@ -93,6 +93,7 @@ func TestVolumesSet(t *testing.T) {
 }
 
 func TestAdviceForABrainAndTwoCellsHelps(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	u, a := newVolumeUser(t)
 	c := u.cluster

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/cloudfoundry/go-cfclient/v3/resource"
+
+	"lattice/test/tier"
 )
 
 // A visitor makes requests with a token.
@@ -54,6 +56,7 @@ func (x tenancy) inOrg() string {
 
 // TestAdministration tries what admins manage. The parts share a cluster, and have an organisation each.
 func TestAdministration(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	stranger := p.addUser("stranger", "editor", "elsewhere")
 	for _, part := range []struct {

@@ -12,9 +12,11 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 func TestBadManifestChangesNothing(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	for field, want := range map[string]string{
 		"memory: lots": "not a size", "instances: -1": "instances", "services: [db]": "'db' not found", "sidecars: [{name: x}]": "not supported",
@@ -30,6 +32,7 @@ func TestBadManifestChangesNothing(t *testing.T) {
 }
 
 func TestDeployments(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	ctx := t.Context()
 	a := p.push(p.space, "web", "instances: 2, env: {V: one}")
@@ -64,6 +67,7 @@ func TestDeployments(t *testing.T) {
 }
 
 func TestEnvironmentAndTasks(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	ctx := t.Context()
 	p.Program("/print", func(x *clustertest.Process) int { x.Println(x.Getenv("A") + x.Getenv("B")); return 0 })
@@ -96,6 +100,7 @@ func TestEnvironmentAndTasks(t *testing.T) {
 }
 
 func TestRoutes(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	ctx := t.Context()
 	org, shop := p.newSpace("shop")
@@ -127,6 +132,7 @@ func TestRoutes(t *testing.T) {
 }
 
 func TestSecurityGroups(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	ctx := t.Context()
 	_, shop := p.newSpace("shop")
@@ -167,6 +173,7 @@ func TestSecurityGroups(t *testing.T) {
 }
 
 func TestMetadata(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	ctx := t.Context()
 	p.Create("other", 0, app.Spec{})
@@ -204,6 +211,7 @@ func TestMetadata(t *testing.T) {
 }
 
 func TestManifestDiff(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	p.newService(p.space, "db", "{}")
 	const pushed = "instances: 0, timeout: 90, health-check-http-endpoint: " +

@@ -27,6 +27,7 @@ import (
 	"lattice/app"
 	"lattice/app/buildpacks"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 // A builderLab has a mirror of Docker Hub with the usual builders, whose builds say what they got and then fail.
@@ -128,6 +129,7 @@ func (l builderLab) get(path string) string {
 }
 
 func TestBuilderFollowsLanguageAndCells(t *testing.T) {
+	tier.Integration(t)
 	l := newBuilderLab(t)
 	l.AddCellOn("linux/arm64", "pi", "--memory-mb", "4096", "--disk-mb", "20000")
 	l.has(l.get("/v3/buildpacks"), "heroku/php in heroku/builder:24", "java in paketobuildpacks/ubuntu-noble-builder", "!jammy-full")
@@ -156,6 +158,7 @@ func TestBuilderFollowsLanguageAndCells(t *testing.T) {
 }
 
 func TestBuildersWithoutDockerImages(t *testing.T) {
+	tier.Integration(t)
 	l := newBuilderLab(t, "--cf-builder", "me/builder")
 	ctx := t.Context()
 	l.AddCellOn("linux/amd64", "pc", "--memory-mb", "4096", "--disk-mb", "20000")

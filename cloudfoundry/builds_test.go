@@ -29,6 +29,7 @@ import (
 
 	"lattice/app"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 // A stagingPlatform has a builder that keeps what it gets, and answers with the image that runs /getenv.
@@ -157,6 +158,7 @@ func (p stagingPlatform) answers(request, body string, status int, part string) 
 }
 
 func TestStaging(t *testing.T) {
+	tier.Integration(t)
 	p := newStagingPlatform(t)
 	for _, step := range []func(stagingPlatform){
 		stagingTranslatesSettings, stagingRefusals, stagingPackages, stagingDroplets, stagingDropletFiles, stagingRights,

@@ -11,9 +11,11 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 func TestServiceDrainKeepsItsOwner(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	ctx := t.Context()
 	_, space := p.newSpace("shop")
@@ -37,6 +39,7 @@ func TestServiceDrainKeepsItsOwner(t *testing.T) {
 }
 
 func TestEditorLeavesNothingForAnAdminToStart(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	ctx := t.Context()
 	_, space := p.newSpace("shop")
@@ -55,6 +58,7 @@ func TestEditorLeavesNothingForAnAdminToStart(t *testing.T) {
 }
 
 func TestRestageHasTheRightsOfTheUploader(t *testing.T) {
+	tier.Integration(t)
 	p := newStagingPlatform(t)
 	ctx := t.Context()
 	_, space := p.newSpace("shop")

@@ -15,6 +15,7 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 // login returns a client of Cloud Foundry's API, written by others, for a user.
@@ -165,6 +166,7 @@ func push(t *testing.T, cf *client.Client, space, manifest, name string) *resour
 }
 
 func TestManifest(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.New(t)
 	c.AddCell("a")
@@ -208,6 +210,7 @@ func TestManifest(t *testing.T) {
 }
 
 func TestUsersSeeTheirSpaces(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.New(t)
 	c.AddCell("a")
@@ -257,6 +260,7 @@ func TestUsersSeeTheirSpaces(t *testing.T) {
 }
 
 func TestLifeOfAnApp(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.New(t)
 	c.AddCell("a")

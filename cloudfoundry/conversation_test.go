@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"lattice/test/tier"
 )
 
 // TestConversations repeats what cf 9 sent to a real cluster. In the files, a line with $ is a command,
@@ -18,6 +20,7 @@ import (
 // by which cf decides. @1@ and so on stand for GUIDs, from the first answer that has them,
 // and @job@ for the last job.
 func TestConversations(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	for _, name := range []string{"app", "admin"} {
 		t.Run(name, func(t *testing.T) {

@@ -20,10 +20,12 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 // TestEnvironmentOfApps shares a cluster among its parts, each of which has apps of its own.
 func TestEnvironmentOfApps(t *testing.T) {
+	tier.Long(t, "deploys")
 	p := newPlatform(t)
 	testEditsDuringFirstStart(p)
 	testDeletionDuringFirstStart(p)

@@ -15,9 +15,11 @@ import (
 
 	"lattice/app"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 func TestSSHIsRecorded(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	ctx := t.Context()
 	a := p.push(p.space, "web", "")
@@ -54,6 +56,7 @@ func TestSSHIsRecorded(t *testing.T) {
 }
 
 func TestUsageEvents(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	ctx := t.Context()
 	a := p.push(p.space, "Web", "instances: 0")
@@ -99,6 +102,7 @@ func TestUsageEvents(t *testing.T) {
 }
 
 func TestChangesAreInTheAuditLog(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	ann := p.addUser("ann", "admin")
 	for _, query := range []string{"?dry_run=true", "", ""} {

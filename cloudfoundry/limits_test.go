@@ -10,9 +10,12 @@ import (
 	"testing"
 
 	"github.com/cloudfoundry/go-cfclient/v3/resource"
+
+	"lattice/test/tier"
 )
 
 func TestRecordsAreLimitedForEachSpace(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	_, other := p.newSpace("other")
 	create := func(name, space string) (int, string) {
@@ -38,6 +41,7 @@ func TestRecordsAreLimitedForEachSpace(t *testing.T) {
 }
 
 func TestUploadsWithTooManyFilesAreRefused(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	ctx := t.Context()
 	a := try(p.cf.Applications.Create(ctx, resource.NewAppCreate("web", p.space))).or(t)

@@ -13,6 +13,7 @@ import (
 	"github.com/cloudfoundry/go-cfclient/v3/resource"
 
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 // A logEnvelope is what log cache's clients read.
@@ -55,6 +56,7 @@ func (p platform) answers(token, request, body string, status int, part string) 
 }
 
 func TestLogCache(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	ctx := t.Context()
 	var unready atomic.Bool

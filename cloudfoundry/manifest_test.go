@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/cloudfoundry/go-cfclient/v3/resource"
+
+	"lattice/test/tier"
 )
 
 // applyManifestAs returns the status and body of the answer, and its warnings.
@@ -39,6 +41,7 @@ func (p platform) manifestOf(name string) string {
 // TestSampleManifests pushes the kinds of manifests that people have, as a space developer. Comments in each file name
 // the services and variables that it needs, a part of its warning or refusal, and parts of its first app's manifest afterwards.
 func TestSampleManifests(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	_, space := p.newSpace("agency")
 	for _, name := range []string{"example.com", "example.gov"} {

@@ -12,6 +12,7 @@ import (
 	"lattice/app"
 	"lattice/test/clustertest"
 	"lattice/test/fakehost"
+	"lattice/test/tier"
 )
 
 func (p platform) planOf(offering string) *resource.ServicePlan {
@@ -46,6 +47,7 @@ func (x tenancy) testMarketplace() {
 }
 
 func TestManagedService(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	ctx := t.Context()
 	_, space := p.newSpace("shop")

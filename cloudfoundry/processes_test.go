@@ -13,6 +13,7 @@ import (
 	"lattice/app"
 	"lattice/app/sessions"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 // A processApp is an app with further processes, and the user who works with it.
@@ -105,6 +106,7 @@ func (a processApp) waitAnswer(request, part string) {
 }
 
 func TestProcesses(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	for _, name := range []string{"/work", "/work-more"} {
 		p.Program(name, func(x *clustertest.Process) int { x.Println("at work"); <-x.Stopped; return 0 })

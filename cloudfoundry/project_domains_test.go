@@ -9,9 +9,11 @@ import (
 	"github.com/cloudfoundry/go-cfclient/v3/resource"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 func TestSpacesGetTheirDomains(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	ctx := t.Context()
 	org, space := p.newSpace("shop")

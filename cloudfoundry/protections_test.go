@@ -12,6 +12,7 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/app/sessions"
+	"lattice/test/tier"
 )
 
 // expect makes a request as the admin, and returns the answer.
@@ -25,6 +26,7 @@ func (p platform) expect(status int, request, body string) string {
 }
 
 func TestPoliciesOnlyOpenTheirPorts(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	ctx := t.Context()
 	_, shop := p.newSpace("shop")
@@ -57,6 +59,7 @@ func TestPoliciesOnlyOpenTheirPorts(t *testing.T) {
 }
 
 func TestUsersOfProcessesAndTasks(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	ctx := t.Context()
 	web := p.push(p.space, "web", "processes: [{type: web, user: '1000'}]")
@@ -85,6 +88,7 @@ func TestUsersOfProcessesAndTasks(t *testing.T) {
 }
 
 func TestDisabledSSHStopsAllSessions(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	ctx := t.Context()
 	web := p.push(p.space, "web", "")
@@ -111,6 +115,7 @@ func TestDisabledSSHStopsAllSessions(t *testing.T) {
 }
 
 func TestSecurityGroupsThatCannotApply(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	ctx := t.Context()
 	allowAll := "PATCH /v3/security_groups/" + try(p.cf.SecurityGroups.Single(ctx, nil)).or(t).GUID
@@ -130,6 +135,7 @@ func TestSecurityGroupsThatCannotApply(t *testing.T) {
 
 // This is what a Staticfile.auth becomes.
 func TestPasswordOnAllRoutes(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	ctx := t.Context()
 	users := []string{"sha:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ="} // secret

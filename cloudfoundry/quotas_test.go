@@ -10,6 +10,7 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 // cfDefaults is what cf 9 sends in a new quota for the limits that the user doesn't name.
@@ -29,6 +30,7 @@ func (p platform) expectText(request, body string, status int, part string) stri
 }
 
 func TestSpaceQuotas(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	ctx := t.Context()
 	org, space := p.newSpace("shop")
@@ -63,6 +65,7 @@ func TestSpaceQuotas(t *testing.T) {
 }
 
 func TestOrganizationQuotas(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	ctx := t.Context()
 	first := try(p.cf.Organizations.Single(ctx, nil)).or(t).GUID

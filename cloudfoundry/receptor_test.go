@@ -13,6 +13,7 @@ import (
 
 	"lattice/app"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 // receptor makes a request such as "GET /v1/cells" to the brain's router.
@@ -34,6 +35,7 @@ func (p platform) receptor(token, request, body string, header ...string) *http.
 }
 
 func TestReceptorIsOff(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	if resp := p.receptor(p.Ready.Token, "GET /v1/cells", ""); resp.StatusCode != http.StatusNotFound {
 		t.Errorf("got %s", resp.Status)
@@ -41,6 +43,7 @@ func TestReceptorIsOff(t *testing.T) {
 }
 
 func TestReceptor(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t, "--receptor")
 	admin := p.Ready.Token
 	viewer := p.addUser("viewer", "viewer")

@@ -15,6 +15,7 @@ import (
 
 	"lattice/api"
 	"lattice/cloudfoundry"
+	"lattice/test/tier"
 )
 
 func (p platform) addUser(name, role string, projects ...string) (token string) {
@@ -23,6 +24,7 @@ func (p platform) addUser(name, role string, projects ...string) (token string) 
 
 // TestRightsOnEveryPath tries each path with what exists in the space zebra.
 func TestRightsOnEveryPath(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	ctx := t.Context()
 	org, space := p.newSpace("zebra")
@@ -101,6 +103,7 @@ func TestRightsOnEveryPath(t *testing.T) {
 }
 
 func TestRoles(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	ctx := t.Context()
 	_, shop := p.newSpace("shop")
@@ -137,6 +140,7 @@ func TestRoles(t *testing.T) {
 }
 
 func TestLogins(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	var answer struct {
 		Token string `json:"access_token"`

@@ -10,6 +10,7 @@ import (
 	"github.com/cloudfoundry/go-cfclient/v3/resource"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 // A routeUser makes requests about routes, domains and policies.
@@ -39,6 +40,7 @@ func destinationsTo(guid, more string) string {
 }
 
 func TestRoutesDomainsAndPolicies(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	ctx := t.Context()
 	org, shop := p.newSpace("shop")

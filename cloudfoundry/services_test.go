@@ -10,6 +10,7 @@ import (
 	"github.com/cloudfoundry/go-cfclient/v3/resource"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 func (p platform) newService(space, name, credentials string) *resource.ServiceInstance {
@@ -19,6 +20,7 @@ func (p platform) newService(space, name, credentials string) *resource.ServiceI
 }
 
 func TestServices(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	ctx := t.Context()
 	web := p.push(p.space, "web", "")
@@ -55,6 +57,7 @@ func TestServices(t *testing.T) {
 }
 
 func TestAppAsService(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	p.Create("redis", 0, app.Spec{Ports: []int{6379}})
 	p.push(p.space, "web", "services: [{name: redis, binding_name: cache}]")
@@ -67,6 +70,7 @@ func TestAppAsService(t *testing.T) {
 }
 
 func TestServiceLifecycleAndRights(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	_, space := p.newSpace("shop")
 	developer := p.addUser("dev", "editor", "shop")
@@ -112,6 +116,7 @@ func TestServiceLifecycleAndRights(t *testing.T) {
 }
 
 func TestNamesInheritNothing(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	ctx := t.Context()
 	admin := p.Ready.Token

@@ -7,9 +7,11 @@ import (
 	"github.com/cloudfoundry/go-cfclient/v3/resource"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 func TestPushKeepsSleepSettings(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	ctx := t.Context()
 	p.push(p.space, "web", "env: {V: one}")

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/cloudfoundry/go-cfclient/v3/resource"
+
+	"lattice/test/tier"
 )
 
 func zipWith(t *testing.T, name string) []byte {
@@ -19,6 +21,7 @@ func zipWith(t *testing.T, name string) []byte {
 }
 
 func TestSourcesAreCopiedAndImported(t *testing.T) {
+	tier.Integration(t)
 	p := newPlatform(t)
 	ctx := t.Context()
 	a := try(p.cf.Applications.Create(ctx, resource.NewAppCreate("web", p.space))).or(t)

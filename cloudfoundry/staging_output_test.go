@@ -3,9 +3,12 @@ package cloudfoundry_test
 import (
 	"strings"
 	"testing"
+
+	"lattice/test/tier"
 )
 
 func TestAuditorsDoNotSeeTheOutputOfStaging(t *testing.T) {
+	tier.Integration(t)
 	p := newStagingPlatform(t)
 	guid := p.newApp("web", "instances: 1")
 	b, _ := p.stage(p.upload(guid, map[string]string{"Dockerfile": "", "fail": onPurpose}))

@@ -6,7 +6,7 @@ CLIENTS := linux-amd64 linux-arm64 darwin-amd64 darwin-arm64 windows-amd64 windo
 
 .PHONY: dist
 dist: build ## build the archives and Debian packages of a release, with checksums, in dist/
-	@$(call apt,zip)
+	@tool/apt-install zip
 	@$(MAKE) $(CLIENTS:%=build/dist/ltc-%) build/lattice_amd64.deb build/lattice_arm64.deb
 	@rm -rf dist && mkdir dist && cp deploy/install.sh build/lattice_*.deb dist/
 	@cd build/dist && for d in *; do \
@@ -23,6 +23,13 @@ $(NFPM):
 	@rm -rf $@.new && mkdir -p $@.new
 	@GOBIN=$@.new GOGC=400 $(GO) install github.com/goreleaser/nfpm/v2/cmd/nfpm@v$(@:$(CACHE)/nfpm-%=%)
 	@mv $@.new/nfpm $@ && rmdir $@.new
+
+# $(call install-manuals,PREFIX) writes the man pages and the shells' completions.
+install-manuals = bin/ltc docs --man $(1)/share/man/man1 && for name in ltc lattice; do \
+	mkdir -p $(1)/share/bash-completion/completions $(1)/share/zsh/site-functions $(1)/share/fish/vendor_completions.d && \
+	bin/$$name completion bash >$(1)/share/bash-completion/completions/$$name && \
+	bin/$$name completion zsh >$(1)/share/zsh/site-functions/_$$name && \
+	bin/$$name completion fish >$(1)/share/fish/vendor_completions.d/$$name.fish || exit 1; done
 
 build/deb: FORCE
 	@rm -rf $@ && $(call install-manuals,$@/usr) && gzip -9n $@/usr/share/man/man1/*
@@ -51,7 +58,7 @@ build/dist/lattice-linux-arm64: $(ARM64)/sysroot FORCE
 	@GOARCH=arm64 $(GO) build -tags bundle,nomsgpack -overlay $(ARM64)/overlay.json -ldflags '$(LDFLAGS)' -o $@/lattice .
 
 $(ARM64)/sysroot:
-	@$(call apt,gcc-aarch64-linux-gnu libc6-dev-arm64-cross)
+	@tool/apt-install gcc-aarch64-linux-gnu libc6-dev-arm64-cross
 	@rm -rf $(ARM64)/apt && mkdir -p $(ARM64)/apt/lists/partial $(ARM64)/apt/cache/archives/partial
 	@cd $(ARM64)/apt && apt="apt-get -qq -o APT::Architecture=arm64 -o APT::Architectures=arm64 -o Dir::State::status=/dev/null -o Dir::State::Lists=$$PWD/lists -o Dir::Cache=$$PWD/cache" && \
 	  $$apt update && $$apt download libseccomp-dev && dpkg -x libseccomp-dev_*.deb ../sysroot.new

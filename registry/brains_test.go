@@ -25,6 +25,7 @@ import (
 	"lattice/registry"
 	"lattice/store"
 	"lattice/store/storetest"
+	"lattice/test/tier"
 )
 
 // A group is the storages of several brains, which reach each other on loopback. The test says who leads.
@@ -164,6 +165,7 @@ func TestPushSurvivesItsLeader(t *testing.T) {
 }
 
 func TestPushNeedsASecondBrain(t *testing.T) {
+	tier.Long(t, "brains")
 	g := threeBrains(t)
 	first := g.leader.pushNew(t, "web:1")
 	g.machines[1].down.Store(true)

@@ -17,6 +17,7 @@ import (
 
 	"lattice/app"
 	"lattice/registry"
+	"lattice/test/tier"
 )
 
 func rightsOf(project string) app.Principal {
@@ -326,6 +327,7 @@ func TestLookupsAreLimited(t *testing.T) {
 
 // Names are in the store, and so in the memory of every brain.
 func TestNamesOfAProjectAreLimited(t *testing.T) {
+	tier.Integration(t)
 	b := newBrain(t, t.TempDir())
 	child := `{"digest":"sha256:` + strings.Repeat("0", 64) + `"}`
 	put := func(project string, n int) int {

@@ -10,6 +10,7 @@ import (
 	"lattice/router"
 	"lattice/router/http1"
 	"lattice/router/httpproxy"
+	"lattice/test/tier"
 )
 
 // A dataPath is one of the ways in which the router forwards requests, see the
@@ -74,6 +75,7 @@ func serveNetHTTP(ctx context.Context, r *router.Router, ln net.Listener, drain 
 // TestNetHTTP repeats tests with net/http. It must behave the same, except that our own
 // parser is stricter.
 func TestNetHTTP(t *testing.T) {
+	tier.Integration(t)
 	testedPath = viaNetHTTP
 	defer func() { testedPath = viaEventLoop }()
 	for name, test := range dataPathTests() {

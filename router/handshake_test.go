@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"lattice/router"
+	"lattice/test/tier"
 )
 
 func TestProxyProtocol(t *testing.T) {
@@ -119,11 +120,8 @@ func TestCancelReachesTheAppOverTLS(t *testing.T) {
 // TestSlowHandshakesAreCutOff checks that clients can't keep connections open without
 // completing the handshake.
 func TestSlowHandshakesAreCutOff(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("waits for the handshake timeout")
-	}
-
 	r := newRouter(t, tableFor("web"))
 	secure, _, _ := serveTLS(t, r)
 	proxied := router.New(router.Options{ProxyProtocol: true})

@@ -16,6 +16,7 @@ import (
 
 	"lattice/app"
 	"lattice/router"
+	"lattice/test/tier"
 )
 
 // A deadHostListener can simulate that its host loses power: all packets are then
@@ -60,6 +61,7 @@ func (l *deadHostListener) loseHost(t *testing.T) {
 // Requests to an instance on an unresponsive host are retried on another one, whether
 // they were still in transit or the instance had received them already.
 func TestUnresponsiveHost(t *testing.T) {
+	tier.Integration(t)
 	for name, w := range map[string]dataPath{"loop": viaEventLoop, "library": viaNetHTTP} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -15,6 +15,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"lattice/test/tier"
 )
 
 // sendRaw sends text over a new connection and returns everything it receives.
@@ -308,11 +310,8 @@ func TestHTTP2WithoutTLS(t *testing.T) {
 
 // TestSlowRequestHeadIsCutOff has a client that never completes its header (slowloris).
 func TestSlowRequestHeadIsCutOff(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("waits for the header timeout of ten seconds")
-	}
-
 	ln, _ := serveTable(t, tableFor("web"))
 	start := time.Now()
 	c, err := net.Dial("tcp", ln)
@@ -396,6 +395,7 @@ func startFastInstance(t *testing.T) string {
 // TestIdleConnectionsAreCheap measures the memory per idle connection. It opens only a
 // few thousand, because this process has a file descriptor for both ends.
 func TestIdleConnectionsAreCheap(t *testing.T) {
+	tier.Integration(t)
 	const count, limit = 4000, 20 << 10 // bytes each; 10,000 then take no more than 200 MB
 	ln, _ := serveTable(t, tableFor("web", startFastInstance(t)))
 	conns := make([]net.Conn, count)

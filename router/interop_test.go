@@ -36,6 +36,8 @@ import (
 	"lattice/router/certs"
 	"lattice/router/http1"
 	"lattice/router/httpproxy"
+	"lattice/test/needs"
+	"lattice/test/tier"
 )
 
 // serveTLS serves r over TLS with certificates of an own CA for lab, and
@@ -92,9 +94,7 @@ func listenAndServe(t testing.TB, serve func(context.Context, net.Listener) erro
 // runCommand runs a program from Debian; where there is none the test is skipped.
 func runCommand(t *testing.T, name string, args ...string) string {
 	t.Helper()
-	if _, err := exec.LookPath(name); err != nil {
-		t.Skipf("%s is not installed: see TEST_PACKAGES", name)
-	}
+	needs.Programs(t, name)
 
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -113,6 +113,7 @@ func newRouter(t testing.TB, table *router.Table) *router.Router {
 }
 
 func TestCurl(t *testing.T) {
+	tier.Integration(t)
 	s := startInstance(t, "", func(w http.ResponseWriter, req *http.Request) {
 		body, _ := io.ReadAll(req.Body)
 		fmt.Fprintf(w, "%s %s %d", req.Header.Get("X-Forwarded-Proto"), req.Proto, len(body))
@@ -155,6 +156,7 @@ func TestCurl(t *testing.T) {
 
 // TestH2Spec runs the conformance suite for HTTP/2 against both listeners.
 func TestH2Spec(t *testing.T) {
+	tier.Long(t, "apps")
 	t.Parallel()
 	s := startInstance(t, "", func(w http.ResponseWriter, req *http.Request) {
 		io.Copy(io.Discard, req.Body)
@@ -242,6 +244,7 @@ func withHost(s app.Status, host string) []app.Status {
 }
 
 func TestH2Load(t *testing.T) {
+	tier.Integration(t)
 	s := startInstance(t, "app", nil)
 	r := newRouter(t, router.BuildTable(withHost(appStatus("web", addr(s)), "127.0.0.1"), "lab", nil))
 	secure, _, _ := serveTLS(t, r)

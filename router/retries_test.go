@@ -78,7 +78,7 @@ func TestEjectedInstancesAreTriedWhenNoneIsLeft(t *testing.T) {
 
 	ln, err := net.Listen("tcp", second)
 	if err != nil {
-		t.Skipf("the port was taken meanwhile: %v", err)
+		t.Fatal(err)
 	}
 
 	back := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "back") })}

@@ -23,6 +23,7 @@ import (
 
 	"lattice/app"
 	"lattice/router"
+	"lattice/test/tier"
 )
 
 // withOptions returns a table as hosting does, whose route has these options.
@@ -263,6 +264,7 @@ func TestMaxConnections(t *testing.T) {
 }
 
 func TestTimeouts(t *testing.T) {
+	tier.Integration(t)
 	onBothDataPaths(t, func(t *testing.T) {
 		s := startInstance(t, "", func(w http.ResponseWriter, req *http.Request) {
 			if req.URL.Path == "/head" {

@@ -9,6 +9,7 @@ import (
 
 	"lattice/app"
 	"lattice/router"
+	"lattice/test/tier"
 )
 
 // TestTableBuilderIsIncremental changes apps at random and compares the table with a new
@@ -136,6 +137,7 @@ func TestRoundRobinSurvivesRouteChanges(t *testing.T) {
 
 // TestOneChangeInALargeTableIsFast checks that it takes at most a millisecond.
 func TestOneChangeInALargeTableIsFast(t *testing.T) {
+	tier.Integration(t)
 	const n = 100_000
 	ss := manyApps(n)
 	b := router.NewTableBuilder("lab", router.Ports{}, nil)

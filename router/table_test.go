@@ -8,6 +8,7 @@ import (
 
 	"lattice/app"
 	"lattice/router"
+	"lattice/test/tier"
 )
 
 // tableOfRoutes returns a table that routes each "host/path" to an app of that name.
@@ -174,6 +175,7 @@ func manyApps(n int) []app.Status {
 
 // TestMemoryPerRoute measures the table and the state of the router and the builder.
 func TestMemoryPerRoute(t *testing.T) {
+	tier.Integration(t)
 	const n, limit = 100_000, 2 << 10
 	ss := manyApps(n)
 	before := heapInUse()

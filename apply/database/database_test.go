@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"lattice/app"
+	"lattice/test/needs"
+	"lattice/test/tier"
 )
 
 func TestTemplates(t *testing.T) {
@@ -59,9 +61,8 @@ func TestTemplates(t *testing.T) {
 }
 
 func TestScriptsPassShellCheck(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs shellcheck")
-	}
+	tier.Integration(t)
+	needs.Programs(t, "shellcheck")
 	scripts, _ := filepath.Glob("templates/*.sh")
 	if out, err := exec.Command("shellcheck", scripts...).CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)

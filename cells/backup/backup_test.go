@@ -31,6 +31,8 @@ import (
 	"lattice/internal/restic"
 	"lattice/internal/safefs"
 	"lattice/test/exectest"
+	"lattice/test/needs"
+	"lattice/test/tier"
 )
 
 func must(t *testing.T, err error) {
@@ -68,9 +70,7 @@ type rig struct {
 }
 
 func newRig(t *testing.T, dir string) *rig {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root")
-	}
+	needs.Root(t)
 
 	must(t, restic.Installed())
 	r := &rig{t: t, dir: filepath.Join(dir, "volumes"), repo: t.TempDir(), onPause: func() {}, onResume: func() {}}
@@ -243,6 +243,7 @@ func wantSame(t *testing.T, a, b string) {
 }
 
 func TestRestoreIsExactAndSparse(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	for _, asImage := range []bool{false, true} {
 		r := newRig(t, t.TempDir())
@@ -271,6 +272,7 @@ func TestRestoreIsExactAndSparse(t *testing.T) {
 }
 
 func TestSourcesShowTheMomentOfThePause(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	r := newRig(t, t.TempDir())
 	plain, plainDir := r.volume("plain", false, `echo early > n`)
@@ -304,6 +306,7 @@ func TestSourcesShowTheMomentOfThePause(t *testing.T) {
 }
 
 func TestNoRoomForACopy(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	r := newRig(t, disktest.New(t, 200))
 	s, _ := r.volume("db", false, `yes | head -c 110M > big`)
@@ -343,6 +346,7 @@ func TestNoRoomForACopy(t *testing.T) {
 }
 
 func TestNoRoomForRestic(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	r := newRig(t, disktest.New(t, 100))
 	s, _ := r.volume("db", false, `yes | head -c 97M > big`)
@@ -353,6 +357,7 @@ func TestNoRoomForRestic(t *testing.T) {
 }
 
 func TestRestoreMakesNoVolumeOfABadBackup(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	r := newRig(t, t.TempDir())
 	sh(t, r.repo, `echo state | restic -r . --no-cache backup --stdin --stdin-filename state`)
@@ -373,6 +378,7 @@ func TestRestoreMakesNoVolumeOfABadBackup(t *testing.T) {
 
 // A crafted snapshot can make restic follow links and write to devices. A script plays that restic.
 func TestResticCanOnlyWriteToTheVolume(t *testing.T) {
+	tier.Integration(t)
 	r := newRig(t, t.TempDir())
 	bin, outside := t.TempDir(), t.TempDir()
 	must(t, os.WriteFile(bin+"/restic", []byte(`#!/bin/sh

@@ -6,9 +6,11 @@ import (
 	"lattice/app"
 	"lattice/internal/restic"
 	"lattice/internal/safefs"
+	"lattice/test/tier"
 )
 
 func TestUnpackIgnoresALinkThatReplacesItsDirectory(t *testing.T) {
+	tier.Integration(t)
 	r := newRig(t, t.TempDir())
 	dir := t.TempDir()
 	sh(t, dir, "mkdir data target victim; echo saved >data/file; restic --no-cache -r "+r.repo+" backup data")

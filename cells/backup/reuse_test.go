@@ -19,13 +19,13 @@ import (
 	"lattice/internal/du"
 	"lattice/internal/mirror"
 	"lattice/internal/safefs"
+	"lattice/test/needs"
+	"lattice/test/tier"
 )
 
 // newExt4Rig returns a rig on a disk of its own, whose file system tracks writes through mmap.
 func newExt4Rig(t *testing.T, size string) *rig {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root")
-	}
+	needs.Root(t)
 	dir := t.TempDir()
 	sh(t, dir, "mkdir mnt; truncate -s "+size+" disk; mkfs.ext4 -q -b 4096 -I 256 disk; mount -o loop disk mnt")
 	t.Cleanup(func() { must(t, unix.Unmount(dir+"/mnt", unix.MNT_DETACH)) })
@@ -82,6 +82,7 @@ func (r *rig) wantExactBackup(s *sessions.BackupSource, dir string) (aside int64
 }
 
 func TestVolumeThatFillsMostOfItsDisk(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	r := newExt4Rig(t, "100M")
 	s, dir := r.volume("photos", false, `mkdir a; for i in 1 2 3 4 5; do yes $i | head -c 10M >a/$i; done`)
@@ -106,6 +107,7 @@ func TestVolumeThatFillsMostOfItsDisk(t *testing.T) {
 }
 
 func TestChangesThatKeepSizeAndTime(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	r := newExt4Rig(t, "100M")
 	s, dir := r.volume("db", false, `mkdir a b c; yes | head -c 17M >big
@@ -130,6 +132,7 @@ func TestChangesThatKeepSizeAndTime(t *testing.T) {
 }
 
 func TestDirectoriesAreSwappedDuringTheUpload(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	r := newExt4Rig(t, "100M")
 	s, dir := r.volume("db", false, `mkdir -p a/d b/d busy; yes | head -c 17M >busy/big
@@ -151,6 +154,7 @@ func TestDirectoriesAreSwappedDuringTheUpload(t *testing.T) {
 }
 
 func TestLinkReplacesADirectoryDuringTheUpload(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	r := newExt4Rig(t, "100M")
 	s, dir := r.volume("db", false, `mkdir a b; yes | head -c 17M >big; echo a >a/f; echo b >b/f; touch -r a/f b/f; ln a/f hard`)
@@ -168,6 +172,7 @@ func TestLinkReplacesADirectoryDuringTheUpload(t *testing.T) {
 }
 
 func TestParentIsRemovedDuringABackup(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	r := newExt4Rig(t, "100M")
 	s, dir := r.volume("db", false, `echo content >f`)
@@ -188,6 +193,7 @@ func TestParentIsRemovedDuringABackup(t *testing.T) {
 }
 
 func TestPlaceholdersAreNeverSaved(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	r := newExt4Rig(t, "100M")
 	s, dir := r.volume("db", false, `head -c 1M /dev/urandom >f`)
@@ -203,6 +209,7 @@ func TestPlaceholdersAreNeverSaved(t *testing.T) {
 }
 
 func TestClosedFilesAreNotUploadedAhead(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	r := newExt4Rig(t, "100M")
 	_, dir := r.volume("project", false, `yes | head -c 17M >big; chown -R 1000 .; echo secret >'[roots]'; chmod 600 '[roots]'`)
@@ -218,6 +225,7 @@ func TestClosedFilesAreNotUploadedAhead(t *testing.T) {
 
 // A write in the middle of a snapshot can't be arranged. A directory with a dirty mapped page looks the same to restic.
 func TestFilesWrittenDuringASnapshotAreReadAgain(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	r := newExt4Rig(t, "100M")
 	began := time.Now()

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lattice/internal/backoff"
+	"lattice/test/tier"
 )
 
 const (
@@ -54,6 +55,7 @@ func changeAtRandom(top string, pages [][]byte) error {
 
 // 'make backup-soak' runs this test with 200 backups.
 func TestBackupsOfAChangingVolume(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	backups, err := strconv.Atoi(cmp.Or(os.Getenv("BACKUPS"), "3"))
 	must(t, err)

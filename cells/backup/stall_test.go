@@ -9,9 +9,12 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"lattice/test/tier"
 )
 
 func TestWatchdog(t *testing.T) {
+	tier.Integration(t)
 	type restic struct {
 		say     func(format string, args ...any)
 		request func(path string)

@@ -6,9 +6,11 @@ import (
 	"testing"
 
 	"lattice/cells"
+	"lattice/test/tier"
 )
 
 func TestContainerWithAnImageCannotCreateSubvolumes(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 

@@ -9,9 +9,12 @@ import (
 	"testing"
 
 	"lattice/cells/containerd"
+	"lattice/test/tier"
 )
 
 func TestUnpack(t *testing.T) {
+	tier.Long(t, "build")
+	needsPrograms(t)
 	dir := filepath.Join(t.TempDir(), "bin")
 	old := filepath.Join(dir, "0123456789abcdef")
 	inUse := filepath.Join(dir, "fedcba9876543210")

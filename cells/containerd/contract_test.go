@@ -5,9 +5,11 @@ import (
 	"testing"
 
 	"lattice/test/runtimetest"
+	"lattice/test/tier"
 )
 
 func TestRuntimeContract(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	image := must(r.Pull(t.Context(), imageName, nil))

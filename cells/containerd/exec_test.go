@@ -19,6 +19,7 @@ import (
 	"lattice/app/sessions"
 	"lattice/cells"
 	"lattice/cells/containerd"
+	"lattice/test/tier"
 )
 
 // execIn starts a command in the container and closes it at the end of the
@@ -65,6 +66,7 @@ func runToEnd(t *testing.T, p cells.Process, in []byte) (out, errs string, code 
 }
 
 func TestExec(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	start(t, r, "a-0", nil, "run")
@@ -156,6 +158,7 @@ func terminal(t *testing.T, r *containerd.Runtime) {
 
 // Commands that were running when lattice died are ended by the next process.
 func TestLeftoverExecsAreKilled(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r, err := containerd.Open(t.Context(), cfg)
 	if err != nil {

@@ -18,6 +18,7 @@ import (
 	"lattice/cells"
 	"lattice/cells/containerd"
 	uploads "lattice/registry/archive"
+	"lattice/test/tier"
 )
 
 // fileRegistry returns a configuration whose registry is in memory, and a function that uploads a
@@ -62,6 +63,7 @@ func writeFile(t *testing.T, path, text string) {
 // TestVolumeFiles: a volume starts with the user's files and none of the image, and belongs to the
 // app's user. Later files are copied once.
 func TestVolumeFiles(t *testing.T) {
+	tier.Integration(t)
 	cfg, pull := fileRegistry(t)
 	r := open(t, cfg)
 	dir := t.TempDir()
@@ -108,6 +110,7 @@ func TestVolumeFiles(t *testing.T) {
 }
 
 func TestUpdateFilesWithoutAStart(t *testing.T) {
+	tier.Integration(t)
 	cfg, pull := fileRegistry(t)
 	r := open(t, cfg)
 	volume := filepath.Join(t.TempDir(), "web.data.0.0123456789")
@@ -145,6 +148,7 @@ func TestUpdateFilesWithoutAStart(t *testing.T) {
 
 // TestFiles: each container has a copy of its files, with the owner and mode that were asked for.
 func TestFiles(t *testing.T) {
+	tier.Integration(t)
 	cfg, pull := fileRegistry(t)
 	r := open(t, cfg)
 	dir := t.TempDir()

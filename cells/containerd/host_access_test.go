@@ -16,11 +16,13 @@ import (
 	"lattice/app"
 	"lattice/cells"
 	"lattice/test/porttest"
+	"lattice/test/tier"
 )
 
 // TestHostFolders: a container's users map to the host's, except for root, and links don't
 // lead out of the directory that the cell allows.
 func TestHostFolders(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	top := t.TempDir()
@@ -102,6 +104,7 @@ func TestHostFolders(t *testing.T) {
 
 // On hosts with systemd, mounts are shared: unmounting a copy also unmounts the original.
 func TestHostKeepsItsMounts(t *testing.T) {
+	tier.Integration(t)
 	r := open(t, config(t))
 	top := t.TempDir()
 	disk := filepath.Join(top, "disk")
@@ -130,6 +133,7 @@ func TestHostKeepsItsMounts(t *testing.T) {
 // TestDevices: a device has its own numbers and belongs to the user of the container, whatever
 // the host has at its path.
 func TestDevices(t *testing.T) {
+	tier.Integration(t)
 	dirs := cdi.DefaultSpecDirs
 	cdi.DefaultSpecDirs = []string{t.TempDir()}
 	defer func() { cdi.DefaultSpecDirs = dirs }()
@@ -163,6 +167,7 @@ func TestDevices(t *testing.T) {
 }
 
 func TestHostNetwork(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	port := porttest.Reserve(t)

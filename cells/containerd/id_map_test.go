@@ -8,10 +8,12 @@ import (
 	"testing"
 
 	"lattice/cells"
+	"lattice/test/tier"
 )
 
 // TestHighIDs: an image, a volume and the app itself can use all IDs that programs know.
 func TestHighIDs(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	want := map[string]string{

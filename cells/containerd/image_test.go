@@ -3,6 +3,7 @@ package containerd_test
 import (
 	"archive/tar"
 	"bytes"
+	"compress/gzip"
 	"io"
 	"os"
 	"path/filepath"
@@ -71,7 +72,7 @@ func testImage() (v1.Image, error) {
 
 	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) {
 		return io.NopCloser(bytes.NewReader(buf.Bytes())), nil
-	})
+	}, tarball.WithCompressionLevel(gzip.NoCompression)) // nearly every test unpacks it
 	if err != nil {
 		return nil, err
 	}

@@ -10,10 +10,13 @@ import (
 	"time"
 
 	"lattice/cells"
+	"lattice/test/tier"
 )
 
 // TestInitProgram runs lattice-init as a process of this machine.
 func TestInitProgram(t *testing.T) {
+	tier.Integration(t)
+	needsPrograms(t)
 	for _, c := range []struct {
 		args   string
 		code   int
@@ -49,6 +52,7 @@ func TestInitProgram(t *testing.T) {
 // TestStopReachesTheApp: an app ends by SIGTERM although it doesn't handle the signal, and with what
 // it has to do although a script started it.
 func TestStopReachesTheApp(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	for _, tt := range []struct {
@@ -78,6 +82,7 @@ func TestStopReachesTheApp(t *testing.T) {
 
 // TestWhoIsProcess1: systemd and the like must be it.
 func TestWhoIsProcess1(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	for guid, tt := range map[string]struct {
@@ -102,6 +107,7 @@ func TestWhoIsProcess1(t *testing.T) {
 // TestChecksLeaveNothingBehind: neither a check that starts a process in the background, nor one
 // that takes too long.
 func TestChecksLeaveNothingBehind(t *testing.T) {
+	tier.Integration(t)
 	r := open(t, config(t))
 	start(t, r, "checked", func(s *cells.Spec) { s.Init = new(false) }, "run")
 	code, out, err := r.ExecSync(t.Context(), "checked", []string{"/bin/app", "daemon", "exit", "3"})
@@ -122,6 +128,7 @@ func TestChecksLeaveNothingBehind(t *testing.T) {
 
 // TestUnknownFormat: only the kernel finds out that a program can't run here.
 func TestUnknownFormat(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	start(t, r, "garbage", func(s *cells.Spec) { s.Args = []string{"/bin/garbage"} })

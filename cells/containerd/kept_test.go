@@ -8,10 +8,12 @@ import (
 
 	"lattice/cells"
 	"lattice/cells/containerd"
+	"lattice/test/tier"
 )
 
 // TestKeptFiles: what a container has written outlives it, the runtime's process and all cleaners, until RemoveKept.
 func TestKeptFiles(t *testing.T) {
+	tier.Integration(t)
 	cfg, pull := fileRegistry(t)
 	r, err := containerd.Open(t.Context(), cfg)
 	if err != nil {

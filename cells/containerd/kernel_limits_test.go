@@ -7,11 +7,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lattice/cells"
+	"lattice/test/tier"
 )
 
 // The kernel counts what a user namespace uses for its owner. If that were root, one app could use up
 // the inotify instances of the host and of all other apps.
 func TestInotifyLimitIsForEachApp(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	exhaust := func(guid, app string) string {
@@ -34,6 +36,7 @@ func TestInotifyLimitIsForEachApp(t *testing.T) {
 }
 
 func TestTerminalsAreLimited(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	start(t, open(t, cfg), "greedy", nil, "terminals")
 	if got := outputReader(t, cfg, "greedy", "\n"); !strings.Contains(got, "got 512 ") {

@@ -22,6 +22,7 @@ import (
 	"lattice/app"
 	"lattice/cells"
 	"lattice/cells/containerd"
+	"lattice/test/tier"
 )
 
 // These tests try to make the cell, which is root, use a file of the host for a user.
@@ -53,6 +54,7 @@ func uploadArchive(t *testing.T, cfg containerd.Config, r *containerd.Runtime, p
 }
 
 func TestConfigFilesStayInTheContainer(t *testing.T) {
+	tier.Integration(t)
 	cfg, _ := fileRegistry(t)
 	r := open(t, cfg)
 	host := t.TempDir()
@@ -86,6 +88,7 @@ func TestConfigFilesStayInTheContainer(t *testing.T) {
 }
 
 func TestResultFileInVolume(t *testing.T) {
+	tier.Integration(t)
 	r := open(t, config(t))
 	volume := filepath.Join(t.TempDir(), "web.data.0.0123456789")
 	host := t.TempDir()
@@ -121,6 +124,7 @@ func TestResultFileInVolume(t *testing.T) {
 }
 
 func TestHugeResolvConf(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	start(t, r, "web", nil, "run")
@@ -131,6 +135,7 @@ func TestHugeResolvConf(t *testing.T) {
 }
 
 func TestAllowedPathReplacedByLink(t *testing.T) {
+	tier.Integration(t)
 	r := open(t, config(t))
 	top := must(filepath.EvalSymlinks(t.TempDir()))
 	writeFile(t, top+"/private/marker", "marker")
@@ -154,6 +159,7 @@ func TestAllowedPathReplacedByLink(t *testing.T) {
 }
 
 func TestReadOnlyHostMountWithDiskInIt(t *testing.T) {
+	tier.Integration(t)
 	r := open(t, config(t))
 	top := t.TempDir()
 	disk := filepath.Join(top, "disk")
@@ -173,6 +179,7 @@ func TestReadOnlyHostMountWithDiskInIt(t *testing.T) {
 }
 
 func TestDeviceBehindLink(t *testing.T) {
+	tier.Integration(t)
 	r := open(t, config(t))
 	dir := must(os.MkdirTemp("/dev/shm", "lattice-test-"))
 	t.Cleanup(func() { os.RemoveAll(dir) })

@@ -10,11 +10,13 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/test/tier"
 )
 
 // TestListeners checks that it is known where a container listens, and that sockets of others don't
 // count.
 func TestListeners(t *testing.T) {
+	tier.Integration(t)
 	r := open(t, config(t))
 	for guid, tt := range map[string]struct {
 		args []string

@@ -2,7 +2,6 @@ package containerd_test
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -10,14 +9,17 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime/debug"
+	"sync"
 	"testing"
 	"time"
 
 	"lattice/cells"
 	"lattice/cells/containerd"
+	"lattice/test/needs"
 )
 
-// bin is the directory of the programs that the tests need, created by TestMain.
+// bin is the directory of the programs that the tests need, filled by needsPrograms.
 var bin string
 
 func TestMain(m *testing.M) {
@@ -29,23 +31,28 @@ func TestMain(m *testing.M) {
 		os.Exit(0)
 	}
 
-	flag.Parse()
-	if testing.Short() {
-		fmt.Println("skipped: these tests run real containers, which needs root")
-		return
+	var err error
+	if bin, err = os.MkdirTemp("", "lattice-containerd-"); err != nil {
+		panic(err)
 	}
-	os.Exit(runTests(m))
+	defer os.RemoveAll(bin)
+
+	debug.SetGCPercent(400) // the heap is small, so by default the collector would run all the time
+	m.Run()
 }
 
-func runTests(m *testing.M) int {
-	dir, err := os.MkdirTemp("", "lattice-containerd-")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
+// needsPrograms fills bin, or skips the test if containers can't run.
+func needsPrograms(t testing.TB) {
+	t.Helper()
+	needs.Root(t)
+	if err := buildProgramsOnce(); err != nil {
+		t.Fatal(err)
 	}
-	defer os.RemoveAll(dir)
+}
 
-	bin = dir
+var buildProgramsOnce = sync.OnceValue(func() error { return buildPrograms(bin) })
+
+func buildPrograms(dir string) error {
 	builds := []struct {
 		name, pkg, tags, ldflags, cgo string
 	}{
@@ -59,22 +66,21 @@ func runTests(m *testing.M) int {
 		cmd := exec.Command("go", "build", "-trimpath", "-tags", b.tags, "-ldflags", b.ldflags, "-o", filepath.Join(dir, b.name), b.pkg)
 		cmd.Env = append(os.Environ(), "CGO_ENABLED="+b.cgo)
 		if out, err := cmd.CombinedOutput(); err != nil {
-			fmt.Fprintf(os.Stderr, "build %s for the tests (runc needs gcc and libseccomp-dev): %v\n%s", b.pkg, err, out)
-			return 1
+			return fmt.Errorf("build %s for the tests (runc needs gcc and libseccomp-dev): %w\n%s", b.pkg, err, out)
 		}
 	}
 
 	if out, err := exec.Command("cc", "-std=gnu11", "-O2", "-Wall", "-Wextra", "-Werror", "-static",
 		"-o", filepath.Join(dir, "lattice-init"), "../init/init.c").CombinedOutput(); err != nil {
-		fmt.Fprintf(os.Stderr, "build lattice-init for the tests: %v\n%s", err, out)
-		return 1
+		return fmt.Errorf("build lattice-init for the tests: %w\n%s", err, out)
 	}
-	return m.Run()
+	return nil
 }
 
 // config returns the configuration of an installation with new directories.
 func config(t testing.TB) containerd.Config {
 	t.Helper()
+	needsPrograms(t)
 	state, err := os.MkdirTemp("/run", "lattice-")
 	if err != nil {
 		t.Fatal(err)

@@ -13,10 +13,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lattice/cells"
+	"lattice/test/tier"
 )
 
 // Many containers can be started, stopped and removed concurrently.
 func TestManyAtOnce(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	start(t, r, "stays", nil, "run")
@@ -59,6 +61,7 @@ func TestManyAtOnce(t *testing.T) {
 
 // Each mount on the host makes all later starts slower.
 func TestContainersAddNoMountsToHost(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	before := openRoots()
@@ -90,6 +93,7 @@ func openRoots() (n int) {
 
 // On file systems without support for overlayfs, images are copied.
 func TestWithoutOverlayfs(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	dir := t.TempDir()
 	for _, d := range []string{"lower", "upper", "work", "merged"} {

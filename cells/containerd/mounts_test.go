@@ -13,6 +13,7 @@ import (
 
 	"lattice/cells"
 	"lattice/cells/containerd"
+	"lattice/test/tier"
 )
 
 // withMounts sets the app and mounts of a container.
@@ -45,6 +46,7 @@ func owner(t *testing.T, path string) string {
 // TestMounts: a container owns the files in its mounts regardless of its user
 // IDs, and they survive the container.
 func TestMounts(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	dir := t.TempDir()
@@ -114,6 +116,7 @@ func TestMounts(t *testing.T) {
 // TestSharedMounts: containers of two apps use a volume at the same time. The image of the
 // second one fills it, and the first one sees the files.
 func TestSharedMounts(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	data := filepath.Join(t.TempDir(), "data")
@@ -137,6 +140,7 @@ func TestSharedMounts(t *testing.T) {
 // TestMountsWithoutIDMaps: if the file system doesn't support id-mapped mounts,
 // the owners of the files are changed for each container.
 func TestMountsWithoutIDMaps(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	dir := t.TempDir()
@@ -177,6 +181,7 @@ func TestMountsWithoutIDMaps(t *testing.T) {
 // TestPrivileged checks that a privileged container is not isolated from its
 // host.
 func TestPrivileged(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	data := filepath.Join(t.TempDir(), "data")
@@ -222,6 +227,7 @@ func TestPrivileged(t *testing.T) {
 // TestNoKeyrings: the kernel allows 200 keys per user, so instances must not
 // create any.
 func TestNoKeyrings(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	for i := range 2 {
@@ -245,6 +251,7 @@ func TestNoKeyrings(t *testing.T) {
 // TestKeepVolume: what a container wrote to a volume of its image becomes the
 // content of a named volume, once.
 func TestKeepVolume(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	data := filepath.Join(t.TempDir(), "data")

@@ -6,12 +6,15 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"lattice/test/tier"
 )
 
 // TestOrphanShimsAreKilled opens a runtime after an earlier process died in the
 // middle of a start: there is an unknown shim. A
 // process with the command line of a shim plays the shim.
 func TestOrphanShimsAreKilled(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	shim := &exec.Cmd{
 		Path: os.Args[0], Env: append(os.Environ(), "LATTICE_TEST_SLEEP=1"),

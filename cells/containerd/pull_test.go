@@ -23,17 +23,17 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/test/needs"
 	"lattice/test/porttest"
+	"lattice/test/tier"
 )
 
 // registry starts Debian's docker-registry on loopback. It returns host:port
 // and a function to stop it.
 func registry(t *testing.T) (host string, stop func()) {
 	t.Helper()
-	program, err := exec.LookPath("docker-registry")
-	if err != nil {
-		t.Fatal("these tests need a registry: apt-get install docker-registry")
-	}
+	needs.Programs(t, "docker-registry")
+	needsPrograms(t) // for the images that are pushed to it
 
 	host = fmt.Sprint("127.0.0.1:", porttest.Reserve(t))
 	dir := t.TempDir()
@@ -45,7 +45,7 @@ func registry(t *testing.T) (host string, stop func()) {
 		t.Fatal(err)
 	}
 
-	cmd := exec.Command(program, "serve", config)
+	cmd := exec.Command("docker-registry", "serve", config)
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -81,6 +81,7 @@ func push(t *testing.T, ref string, img v1.Image) {
 }
 
 func TestPull(t *testing.T) {
+	tier.Integration(t)
 	host, stop := registry(t)
 	first := must(testImage())
 	push(t, host+"/shop/web:1", first)
@@ -137,6 +138,7 @@ func TestPull(t *testing.T) {
 }
 
 func TestPullManyAtOnce(t *testing.T) {
+	tier.Integration(t)
 	host, _ := registry(t)
 	push(t, host+"/many", must(random.Image(1<<20, 3)))
 	r := open(t, config(t))
@@ -153,6 +155,7 @@ func TestPullManyAtOnce(t *testing.T) {
 }
 
 func TestPullErrors(t *testing.T) {
+	tier.Integration(t)
 	host, _ := registry(t)
 	other, err := mutate.ConfigFile(empty.Image, &v1.ConfigFile{Architecture: "s390x", OS: "linux"})
 	if err != nil {
@@ -187,6 +190,7 @@ func TestPullErrors(t *testing.T) {
 }
 
 func TestBundledImage(t *testing.T) {
+	tier.Integration(t)
 	r := open(t, config(t))
 	for _, ref := range []string{imageName, imageName + ":latest"} {
 		img, err := r.Pull(t.Context(), ref, nil)

@@ -10,9 +10,11 @@ import (
 	"lattice/app"
 	"lattice/cells"
 	"lattice/cells/containerd"
+	"lattice/test/tier"
 )
 
 func TestReadFile(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	start(t, r, "results", func(s *cells.Spec) { s.Volumes, s.User = []string{"/data"}, "root" }, "results")
@@ -84,6 +86,7 @@ func reads(t *testing.T, r *containerd.Runtime) {
 }
 
 func TestReadFileAfterRestart(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r, err := containerd.Open(t.Context(), cfg)
 	if err != nil {

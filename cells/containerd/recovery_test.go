@@ -14,6 +14,7 @@ import (
 
 	"lattice/cells"
 	"lattice/cells/containerd"
+	"lattice/test/tier"
 )
 
 // damages are what can happen to a file. Each returns its new content.
@@ -69,6 +70,7 @@ const (
 )
 
 func TestDamagedImagesAreReplaced(t *testing.T) {
+	tier.Integration(t)
 	host, _ := registry(t)
 	img := must(testImage())
 	push(t, host+"/web:1", img)
@@ -96,6 +98,7 @@ func TestDamagedImagesAreReplaced(t *testing.T) {
 
 // An older layer may be empty, and nothing shows it. It is unpacked again without the registry, but not under a container.
 func TestOldLayersAreUnpackedAgain(t *testing.T) {
+	tier.Integration(t)
 	host, stop := registry(t)
 	img := must(testImage())
 	push(t, host+"/web:1", img)
@@ -136,6 +139,7 @@ func (s *spoiler) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func TestWrongDownloadIsNotResumed(t *testing.T) {
+	tier.Integration(t)
 	host, _ := registry(t)
 	push(t, host+"/web:1", must(testImage()))
 	cfg := config(t)
@@ -153,6 +157,7 @@ func TestWrongDownloadIsNotResumed(t *testing.T) {
 
 // A full disk can leave the database of the snapshotter that isn't used empty.
 func TestUnusedDatabaseCostsNoImages(t *testing.T) {
+	tier.Integration(t)
 	host, stop := registry(t)
 	push(t, host+"/web:1", must(testImage()))
 	cfg := config(t)

@@ -18,6 +18,7 @@ import (
 	"lattice/app"
 	"lattice/cells"
 	"lattice/cells/containerd"
+	"lattice/test/tier"
 )
 
 func itoa(n int) string { return strconv.Itoa(n) }
@@ -78,6 +79,7 @@ func (n *hangingNetwork) Attach(ctx context.Context, l cells.Attachment, pid int
 }
 
 func TestSurvivesCrash(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	net := &recordingNetwork{}
 	cfg.Network = net
@@ -189,6 +191,7 @@ func lines(t *testing.T, cfg containerd.Config, guid string) int {
 }
 
 func TestOpenTwice(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	open(t, cfg)
 	if _, err := containerd.Open(t.Context(), cfg); err == nil || !strings.Contains(err.Error(), "another process") {
@@ -197,6 +200,7 @@ func TestOpenTwice(t *testing.T) {
 }
 
 func TestReopen(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r, err := containerd.Open(t.Context(), cfg)
 	if err != nil {
@@ -219,6 +223,7 @@ func TestReopen(t *testing.T) {
 
 // Killing a shim also ends its container, and this is detected.
 func TestShimDies(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	start(t, r, "orphan", nil, "run")

@@ -14,6 +14,7 @@ import (
 
 	"lattice/cells"
 	"lattice/cells/containerd"
+	"lattice/test/tier"
 )
 
 // pidOf returns the PID of a container's process.
@@ -49,6 +50,7 @@ func shimOf(t *testing.T, cfg containerd.Config, guid string) int {
 
 // Eight containers of an app share a shim. If it dies, all others go on.
 func TestSharedShims(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	start(t, r, "other", func(s *cells.Spec) { s.App = "db" }, "run")
@@ -82,6 +84,7 @@ func TestSharedShims(t *testing.T) {
 // When a machine shuts down, shims and apps get SIGTERM at the same time. The apps still need
 // their output.
 func TestShimOutlastsItsContainers(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	start(t, r, "web", nil, "graceful")
@@ -99,6 +102,7 @@ func TestShimOutlastsItsContainers(t *testing.T) {
 
 // Once a container is removed, its log is complete, also if it shared the shim.
 func TestRemoveWaitsForTheLog(t *testing.T) {
+	tier.Integration(t)
 	const n = 20_000
 	cfg := config(t)
 	r := open(t, cfg)
@@ -123,6 +127,7 @@ func TestRemoveWaitsForTheLog(t *testing.T) {
 
 // A spare shim waits for the next app. A start doesn't mind if it has died, and it ends with the runtime.
 func TestSpareShim(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r, err := containerd.Open(t.Context(), cfg)
 	if err != nil {
@@ -179,6 +184,7 @@ func shims(cfg containerd.Config) (pids []int) {
 
 // Neither a start that fails nor the removal of a shim's last container disturbs another start.
 func TestStartsBesideFailures(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	var wg sync.WaitGroup

@@ -6,11 +6,14 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"lattice/test/tier"
 )
 
 // The shim relies on how runc holds back a created container. If another version
 // did that differently, containers would still start, only more slowly.
 func TestShimStartsWithoutRunc(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	cfg.Bin = t.TempDir()
 	script := filepath.Join(t.TempDir(), "runc")

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lattice/cells/containerd"
+	"lattice/test/tier"
 )
 
 // wakers returns the PIDs of the processes that would thaw the containers of a runtime.
@@ -25,6 +26,7 @@ func wakers(cfg containerd.Config) (pids []string) {
 }
 
 func TestFreezeAndThaw(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	start(t, r, "sleeper", nil, "count")
@@ -74,6 +76,7 @@ func TestFreezeAndThaw(t *testing.T) {
 // An instance that sleeps by stopping uses its GUID again. containerd renames a bundle before it deletes it, and a kill can leave
 // it under that name.
 func TestGUIDIsUsedAgainAfterAnInterruptedRemoval(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	bundles := filepath.Join(cfg.State, "io.containerd.runtime.v2.task/lattice")

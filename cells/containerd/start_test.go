@@ -19,9 +19,11 @@ import (
 	"lattice/cells"
 	"lattice/cells/containerd"
 	"lattice/cells/logship/logshiptest"
+	"lattice/test/tier"
 )
 
 func TestExitCode(t *testing.T) {
+	tier.Integration(t)
 	r := open(t, config(t))
 	start(t, r, "exit-3", nil, "exit", "3")
 	if e := wait(t, r, "exit-3"); e.Code != 3 || e.OOMKilled || time.Since(e.At) > time.Minute {
@@ -34,6 +36,7 @@ func TestExitCode(t *testing.T) {
 }
 
 func TestOutOfMemory(t *testing.T) {
+	tier.Integration(t)
 	r := open(t, config(t))
 	start(t, r, "hog", func(s *cells.Spec) { s.MemoryMB = 32 }, "hog")
 	if e := wait(t, r, "hog"); e.Code != 137 || !e.OOMKilled {
@@ -110,6 +113,7 @@ func eventually(t *testing.T, ok func() bool) {
 }
 
 func TestUser(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	tests := []struct {
@@ -139,6 +143,7 @@ func TestUser(t *testing.T) {
 }
 
 func TestSharedNetwork(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	start(t, r, "vpn", func(s *cells.Spec) { s.App, s.Attachment.IP = "vpn", netip.MustParseAddr("10.1.2.3") }, "serve", "8080")
@@ -174,6 +179,7 @@ func TestSharedNetwork(t *testing.T) {
 }
 
 func TestExecAsAnotherUser(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	start(t, r, "web", func(s *cells.Spec) { s.User = "alice" }, "run")
@@ -197,6 +203,7 @@ func TestExecAsAnotherUser(t *testing.T) {
 }
 
 func TestInside(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	d := describe(t, cfg, r, "inside", func(s *cells.Spec) {
@@ -245,6 +252,7 @@ func TestInside(t *testing.T) {
 }
 
 func TestAppsHaveTheirOwnUserIDs(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	app := func(name string) func(*cells.Spec) { return func(s *cells.Spec) { s.App = name } }
@@ -257,6 +265,7 @@ func TestAppsHaveTheirOwnUserIDs(t *testing.T) {
 }
 
 func TestVolumes(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	d := describe(t, cfg, r, "volumes", func(s *cells.Spec) {
@@ -284,6 +293,7 @@ func TestVolumes(t *testing.T) {
 }
 
 func TestOpensLowPort(t *testing.T) {
+	tier.Integration(t)
 	r := open(t, config(t))
 	start(t, r, "low-port", func(s *cells.Spec) { s.User = "alice" }, "listen", "tcp", ":80")
 	eventually(t, func() bool {
@@ -293,6 +303,7 @@ func TestOpensLowPort(t *testing.T) {
 }
 
 func TestBadCommand(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	tests := []struct {
@@ -327,6 +338,7 @@ func TestBadCommand(t *testing.T) {
 }
 
 func TestBadImage(t *testing.T) {
+	tier.Integration(t)
 	r := open(t, config(t))
 	err := tryStart(t, r, "no-image", func(s *cells.Spec) { s.Image = "docker.io/library/never-pulled:latest" }, "run")
 	if !errors.Is(err, cells.ErrImage) {
@@ -335,6 +347,7 @@ func TestBadImage(t *testing.T) {
 }
 
 func TestGUIDTwice(t *testing.T) {
+	tier.Integration(t)
 	r := open(t, config(t))
 	start(t, r, "twice", nil, "run")
 	if err := tryStart(t, r, "twice", nil, "run"); err == nil {
@@ -347,6 +360,7 @@ func TestGUIDTwice(t *testing.T) {
 }
 
 func TestContainerOptions(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	start(t, r, "options", func(s *cells.Spec) {
@@ -379,6 +393,7 @@ func TestContainerOptions(t *testing.T) {
 }
 
 func TestTerminalAndInput(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	start(t, r, "terminal", func(s *cells.Spec) { s.TTY = true }, "cat", "/proc/1/cmdline", "/proc/self/stat")

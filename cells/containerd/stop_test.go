@@ -12,9 +12,11 @@ import (
 	"lattice/app"
 	"lattice/cells"
 	"lattice/cells/containerd"
+	"lattice/test/tier"
 )
 
 func TestStop(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
 	tests := []struct {
@@ -54,6 +56,7 @@ func TestStop(t *testing.T) {
 }
 
 func TestWait(t *testing.T) {
+	tier.Integration(t)
 	r := open(t, config(t))
 	if _, err := r.Wait(t.Context(), "never-was"); !errors.Is(err, app.ErrNotFound) {
 		t.Errorf("got %v, want ErrNotFound", err)
@@ -69,6 +72,7 @@ func TestWait(t *testing.T) {
 }
 
 func TestRemoveLeavesNothing(t *testing.T) {
+	tier.Integration(t)
 	cfg := config(t)
 	net := &recordingNetwork{}
 	cfg.Network = net
@@ -203,6 +207,7 @@ func (n *recordingNetwork) Restore(_ context.Context, leases []cells.Attachment)
 }
 
 func TestExecSync(t *testing.T) {
+	tier.Integration(t)
 	r := open(t, config(t))
 	start(t, r, "exec", func(s *cells.Spec) { s.User = "alice" }, "run")
 	tests := []struct {
@@ -245,6 +250,7 @@ func TestExecSync(t *testing.T) {
 }
 
 func TestUsage(t *testing.T) {
+	tier.Integration(t)
 	r := open(t, config(t))
 	start(t, r, "usage", nil, "run")
 	if _, _, err := r.ExecSync(t.Context(), "usage", []string{"/bin/app", "write", "/file", strings.Repeat("x", 50000)}); err != nil {

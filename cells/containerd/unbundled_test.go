@@ -9,9 +9,12 @@ import (
 	"testing"
 
 	"lattice/cells/containerd"
+	"lattice/test/tier"
 )
 
 func TestUnpackFindsOnPath(t *testing.T) {
+	tier.Integration(t)
+	needsPrograms(t)
 	t.Setenv("PATH", bin)
 	for range 2 {
 		got, err := containerd.Unpack(t.TempDir())

@@ -21,6 +21,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 
 	"lattice/cells"
+	"lattice/test/tier"
 )
 
 // A rawRegistry serves any content without checking it, by the last part of the path.
@@ -65,6 +66,7 @@ func (r rawRegistry) serve(t *testing.T, manifest v1.Descriptor) string {
 
 // An image gets nothing of another one on the cell by naming its digests, but can share layers that it really has.
 func TestImageMustHaveWhatItNames(t *testing.T) {
+	tier.Integration(t)
 	bank := rawRegistry{}
 	var layers []v1.Descriptor
 	var diffIDs []v1.Hash
@@ -143,6 +145,7 @@ func TestImageMustHaveWhatItNames(t *testing.T) {
 }
 
 func TestStalledRegistryHoldsUpNoOther(t *testing.T) {
+	tier.Integration(t)
 	images := rawRegistry{}
 	l := must(random.Layer(1000, types.OCILayer))
 	layer := images.add(types.OCILayer, must(io.ReadAll(must(l.Compressed()))))

@@ -15,6 +15,7 @@ import (
 
 	"lattice/app"
 	"lattice/internal/keyfile"
+	"lattice/test/needs"
 )
 
 var ann = caller{owner: owner{4321, 4321}}
@@ -22,8 +23,9 @@ var ann = caller{owner: owner{4321, 4321}}
 // newProject returns an issuer, and a project directory with ./data that both belong to ann.
 func newProject(t *testing.T) (is *Issuer, dir string) {
 	t.Helper()
-	if os.Getuid() != 0 || !hardLinksProtected() {
-		t.Skip("needs root and fs.protected_hardlinks")
+	needs.Root(t)
+	if !hardLinksProtected() {
+		t.Skip("fs.protected_hardlinks is off")
 	}
 
 	top := t.TempDir()

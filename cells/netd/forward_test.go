@@ -14,6 +14,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells/netd/control"
+	"lattice/test/tier"
 )
 
 // The name server has the rights of the host, and must not lend them to a container.
@@ -121,6 +122,7 @@ func TestForwardsAreLimitedForEachProject(t *testing.T) {
 
 // The resolver answers nothing before it has all questions of the burst, so they are all open at once.
 func TestBurstsAreAnsweredAndDropsCounted(t *testing.T) {
+	tier.Integration(t)
 	const burst = 2 * 200
 	cell := newMachine(t, "")
 	c := twoProjects()

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lattice/cells/netd/control"
+	"lattice/test/needs"
 )
 
 const lookupEnv = "LATTICE_TEST_LOOKUP"
@@ -50,9 +51,7 @@ type machine struct {
 
 func newMachine(t testing.TB, resolvConf string) machine {
 	t.Helper()
-	if os.Getuid() != 0 {
-		t.Skip("needs root to make network namespaces")
-	}
+	needs.Root(t)
 
 	conf := filepath.Join(t.TempDir(), "resolv.conf")
 	writeFile(t, conf, resolvConf)

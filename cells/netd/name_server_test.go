@@ -17,13 +17,16 @@ import (
 
 	"lattice/cells"
 	"lattice/cells/netd/control"
+	"lattice/test/needs"
+	"lattice/test/tier"
 )
 
 // lookups returns the programs with which containers look up names.
 func lookups(t *testing.T) map[string][]string {
+	needs.Programs(t, "musl-gcc")
 	musl := filepath.Join(t.TempDir(), "lookup")
 	if out, err := exec.Command("musl-gcc", "-static", "-o", musl, "testdata/lookup.c").CombinedOutput(); err != nil {
-		t.Skipf("musl-gcc (make test-deps installs it): %v: %s", err, out)
+		t.Fatalf("musl-gcc: %v: %s", err, out)
 	}
 	self, err := os.Executable()
 	check(t, err)
@@ -47,6 +50,7 @@ func (m machine) lookup(program []string, name string) string {
 }
 
 func TestContainersFindNames(t *testing.T) {
+	tier.Integration(t)
 	programs := lookups(t)
 	cell := newMachine(t, "")
 	c := twoProjects()
@@ -143,6 +147,7 @@ func (m machine) serveDNS(at, ip string) {
 }
 
 func TestForwardsToTheHostsResolver(t *testing.T) {
+	tier.Integration(t)
 	programs := lookups(t)
 	cell := newMachine(t, "")
 	cell.ip("link add uplink type veth peer name network",
@@ -191,6 +196,7 @@ func TestForwardsToTheHostsResolver(t *testing.T) {
 }
 
 func TestSearchesTheHostsDomains(t *testing.T) {
+	tier.Integration(t)
 	programs := lookups(t)
 	cell := newMachine(t, "")
 	cell.serveDNS("127.0.0.1:53", "198.51.100.1")
@@ -235,6 +241,7 @@ func TestSearchesTheHostsDomains(t *testing.T) {
 // No question is lost while another version takes over, and a crash is over
 // soon.
 func TestOutlivesUpgradeAndCrash(t *testing.T) {
+	tier.Integration(t)
 	cell := newMachine(t, "")
 	c := twoProjects()
 	p := cell.start(c)
@@ -293,6 +300,7 @@ func TestOutlivesUpgradeAndCrash(t *testing.T) {
 
 // The second of two installations on a machine gets no port, and says so.
 func TestNameServerWithoutPort(t *testing.T) {
+	tier.Integration(t)
 	cell := newMachine(t, "")
 	first := cell.start(twoProjects())
 	second := &control.Process{Program: first.Program, Dir: t.TempDir(), Log: first.Log}

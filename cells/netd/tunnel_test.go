@@ -16,6 +16,7 @@ import (
 
 	"lattice/cells"
 	"lattice/cells/netd/control"
+	"lattice/test/tier"
 )
 
 // A site is a cell with one container and a tunnel to the others.
@@ -190,6 +191,7 @@ func (s *site) reaches(other *site, timeout time.Duration) error {
 }
 
 func TestTunnel(t *testing.T) {
+	tier.Integration(t)
 	sites := newSites(t, 3)
 	a := sites[0]
 	b := sites[1]

@@ -2,9 +2,14 @@
 
 package network
 
-import "testing"
+import (
+	"testing"
+
+	"lattice/test/tier"
+)
 
 func TestClientWatchOutlastsTheContainer(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		n := newNetwork(t, Config{})
 		newOutside(t)

@@ -9,6 +9,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/test/tier"
 )
 
 func egress(t testing.TB, rules ...string) app.Egress {
@@ -23,6 +24,7 @@ func egress(t testing.TB, rules ...string) app.Egress {
 }
 
 func TestEgress(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		outside := newOutside(t)
 		for _, addr := range []string{":7443", ":81"} {

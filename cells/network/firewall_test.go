@@ -11,9 +11,11 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 func TestProxiesServeHostPortsWhileForwardingIsBlocked(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		outside := newOutside(t)
 		n := newNetwork(t, Config{})
@@ -54,6 +56,7 @@ func proxied(n *Network) int {
 }
 
 func TestTableComesBackAfterAFlush(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		n := newNetwork(t, Config{})
 		p := privateNetwork()
@@ -106,6 +109,7 @@ func TestTableComesBackAfterAFlush(t *testing.T) {
 }
 
 func TestWatchRulesTellsOurChangesFromOthers(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		n := newNetwork(t, Config{})
 		ctx, stop := context.WithCancel(t.Context())
@@ -131,6 +135,7 @@ func TestWatchRulesTellsOurChangesFromOthers(t *testing.T) {
 }
 
 func TestCheckConnections(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		n := newNetwork(t, Config{})
 		check(t, n.SetPrivateNetwork(t.Context(), privateNetwork()))

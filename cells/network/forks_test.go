@@ -7,6 +7,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/test/tier"
 )
 
 func newForkContainer(t *testing.T, n *Network, name string, role app.ForkRole) testContainer {
@@ -22,6 +23,7 @@ func newForkContainer(t *testing.T, n *Network, name string, role app.ForkRole) 
 }
 
 func TestForksAreClosedUnlessListed(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		_, err := newOutside(t).ask("echo", ":7")
 		check(t, err)

@@ -7,9 +7,12 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"lattice/test/tier"
 )
 
 func TestGates(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		outside := newOutside(t)
 		n := newNetwork(t, Config{})

@@ -10,10 +10,12 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/test/tier"
 )
 
 // The firewall, and MayConnect, which decides for the name server, must agree on every pair of apps.
 func TestWhoReachesWhom(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		newOutside(t)
 		n := newNetwork(t, Config{})
@@ -97,6 +99,7 @@ func TestWhoReachesWhom(t *testing.T) {
 }
 
 func TestRulesForPortsAreBounded(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		n := newNetwork(t, Config{})
 		p := privateNetwork()

@@ -24,6 +24,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/test/needs"
 )
 
 // The tests run on simulated hosts: the test binary starts itself again in a
@@ -54,9 +55,7 @@ func onHost(t *testing.T, body func(t *testing.T)) {
 		body(t)
 		return
 	}
-	if os.Getuid() != 0 {
-		t.Skip("needs root to make network namespaces")
-	}
+	needs.Root(t)
 
 	t.Parallel()
 	out, err := hostCommand(t.Context(), "-test.run=^"+t.Name()+"$", "-test.v", "-test.timeout=2m").CombinedOutput()

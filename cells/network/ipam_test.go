@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 func prefixOf(s string) netip.Prefix { return netip.MustParsePrefix(s) }
@@ -95,6 +96,7 @@ func TestOpenRefusesBadConfig(t *testing.T) {
 }
 
 func TestReserve(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		n := newNetwork(t, Config{Subnet: prefixOf("10.9.8.0/29"), FirstPort: 7000, LastPort: 7005})
 		busy, err := net.Listen("tcp4", "127.0.0.1:7001")

@@ -8,6 +8,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/test/tier"
 )
 
 func TestKeptAddressesStayWithTheirService(t *testing.T) {
@@ -54,6 +55,7 @@ func TestKeptAddressesStayWithTheirService(t *testing.T) {
 }
 
 func TestFormerAndFixedAddresses(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		n := newNetwork(t, Config{Dir: t.TempDir()})
 		p := privateNetwork()

@@ -7,9 +7,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"lattice/test/tier"
 )
 
 func TestProjectsShareTheConnectionTable(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		const limit = 20
 		newOutside(t)
@@ -71,6 +74,7 @@ func TestProjectsShareTheConnectionTable(t *testing.T) {
 }
 
 func TestFloodOfTheNameServerIsReported(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		n := newNetwork(t, Config{})
 		check(t, n.SetPrivateNetwork(t.Context(), privateNetwork()))

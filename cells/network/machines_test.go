@@ -10,9 +10,11 @@ import (
 	"testing"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 func TestContainersDontPassForTheirMachine(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		const second, stranger = "198.51.100.2", "203.0.113.2" // both are the other host's, but only one is known as that
 		outside := newOutside(t)

@@ -18,9 +18,11 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/test/tier"
 )
 
 func TestConnectivity(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		outside := newOutside(t)
 		n := newNetwork(t, Config{})
@@ -56,6 +58,7 @@ func TestConnectivity(t *testing.T) {
 }
 
 func TestReleaseLeavesNothing(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		n := newNetwork(t, Config{})
 		a := newContainer(t, n, "a", 0)
@@ -92,6 +95,7 @@ func TestReleaseLeavesNothing(t *testing.T) {
 }
 
 func TestFailedAttachLeavesOnlyTheAttachment(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		n := newNetwork(t, Config{})
 		l, err := n.Reserve("a", "app", []int{8080})
@@ -123,6 +127,7 @@ func TestFailedAttachLeavesOnlyTheAttachment(t *testing.T) {
 }
 
 func TestRestoreAfterCrash(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		outside := newOutside(t)
 		dir := t.TempDir()
@@ -149,6 +154,7 @@ func TestRestoreAfterCrash(t *testing.T) {
 }
 
 func TestRestoreRejectsConflicts(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		n := newNetwork(t, Config{})
 		ok := containerIP(n.subnet, 0)
@@ -175,6 +181,7 @@ func TestRestoreRejectsConflicts(t *testing.T) {
 }
 
 func TestRepair(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		outside := newOutside(t)
 		n := newNetwork(t, Config{})
@@ -223,6 +230,7 @@ func TestRepair(t *testing.T) {
 }
 
 func TestTwoInstallationsOnOneHost(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		outside := newOutside(t)
 		one := newNetwork(t, Config{Name: "00000001"})
@@ -250,6 +258,7 @@ func TestTwoInstallationsOnOneHost(t *testing.T) {
 }
 
 func TestSubnetAvoidsWhatTheHostUses(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		newOutside(t)
 		dir := t.TempDir()
@@ -289,6 +298,7 @@ func TestSubnetAvoidsWhatTheHostUses(t *testing.T) {
 }
 
 func TestContainersKeepTheirAddressWhenTheSubnetChanges(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		outside := newOutside(t)
 		dir := t.TempDir()
@@ -324,6 +334,7 @@ func TestContainersKeepTheirAddressWhenTheSubnetChanges(t *testing.T) {
 }
 
 func TestSpoofedSourceIsDropped(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		outside := newOutside(t)
 		n := newNetwork(t, Config{})
@@ -345,6 +356,7 @@ func TestSpoofedSourceIsDropped(t *testing.T) {
 }
 
 func TestAttachManyAtOnce(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		const count = 50
 		n := newNetwork(t, Config{})

@@ -8,9 +8,11 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/test/tier"
 )
 
 func TestTableIsAsDocumented(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		n := newNetwork(t, Config{Subnet: prefixOf("10.20.16.0/20")})
 		newContainer(t, n, "a", 0)
@@ -62,6 +64,7 @@ func TestTableIsAsDocumented(t *testing.T) {
 }
 
 func TestTableHoldsAllPorts(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		const count = 10_000
 		n := newNetwork(t, Config{})
@@ -88,6 +91,7 @@ func TestTableHoldsAllPorts(t *testing.T) {
 }
 
 func TestBatchRecoversFromErrors(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		n := newNetwork(t, Config{})
 		h := &allocation{attachment: cells.Attachment{GUID: "a", IP: containerIP(n.subnet, 0), Ports: []app.PortMapping{{Container: 1, Host: 1}}}}
@@ -114,6 +118,7 @@ func TestBatchRecoversFromErrors(t *testing.T) {
 }
 
 func TestPrivateTableIsAsDocumented(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		n := newNetwork(t, Config{})
 		a := newContainer(t, n, "a", 0)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"lattice/cells"
+	"lattice/test/tier"
 )
 
 // privateNetwork returns a private network without apps, and with 7443 as the
@@ -58,6 +59,7 @@ func (c *node) refused(addr string) {
 }
 
 func TestProjects(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		outside := newOutside(t)
 		outside.listen(":7443")
@@ -218,6 +220,7 @@ func (c *node) lost(network, addr string) {
 }
 
 func TestInstancesComeAndGo(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		n := newNetwork(t, Config{})
 		p := privateNetwork()
@@ -287,6 +290,7 @@ func TestInstancesComeAndGo(t *testing.T) {
 
 // Addresses that users have chosen reach apps of the same project only.
 func TestChosenAddresses(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		dir := t.TempDir()
 		n := newNetwork(t, Config{Dir: dir})
@@ -330,6 +334,7 @@ func TestChosenAddresses(t *testing.T) {
 
 // An instance of two apps, one of which uses the network of the other, stays reachable when one goes.
 func TestAppsShareANetwork(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		n := newNetwork(t, Config{})
 		p := privateNetwork()
@@ -360,6 +365,7 @@ func TestAppsShareANetwork(t *testing.T) {
 }
 
 func TestHostPortsOpenAndClose(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		outside := newOutside(t)
 		dir := t.TempDir()
@@ -412,6 +418,7 @@ func TestHostPortsOpenAndClose(t *testing.T) {
 }
 
 func TestPrivateNetworkBesideAnotherFirewall(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		newOutside(t)
 		run(t, "iptables -P FORWARD DROP")
@@ -434,6 +441,7 @@ func TestPrivateNetworkBesideAnotherFirewall(t *testing.T) {
 // The other host stands for another cell and a container there; a plain link
 // takes the place of the tunnel.
 func TestAppsOnAnotherCell(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		const farIP = "10.129.0.5"
 		peer := newOutside(t)

@@ -9,10 +9,12 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/test/tier"
 )
 
 // A table that is replaced can refuse a connection that both versions allow. A new table would have another handle.
 func TestOtherProjectsRulesKeepTheTable(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		n := newNetwork(t, Config{})
 		p := privateNetwork()

@@ -8,9 +8,11 @@ import (
 	"time"
 
 	"lattice/cells"
+	"lattice/test/tier"
 )
 
 func TestClientsThatOnlyReadAreReset(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		n := newNetwork(t, Config{})
 		p := privateNetwork()

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lattice/cells"
+	"lattice/test/tier"
 )
 
 // probe connects as a health check does.
@@ -46,6 +47,7 @@ func senders(t *testing.T, tap cells.Tap) []netip.Addr {
 }
 
 func TestTapSeesOnlyRequests(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		n := newNetwork(t, Config{})
 		newOutside(t)
@@ -91,6 +93,7 @@ func TestTapSeesOnlyRequests(t *testing.T) {
 
 // A connection waits while there is no container, and reaches the next one.
 func TestHoldOutlastsTheContainer(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
 		n := newNetwork(t, Config{})
 		first := newAppContainer(t, n, "first", "db")

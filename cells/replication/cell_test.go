@@ -28,6 +28,7 @@ import (
 	"lattice/internal/diskspace/disktest"
 	"lattice/internal/mirror"
 	"lattice/internal/safefs"
+	"lattice/test/needs"
 )
 
 const (
@@ -64,9 +65,7 @@ type cell struct {
 // newCluster returns cells that are stopped. The first is the primary of the volumes, and the others have copies.
 func newCluster(t *testing.T, cells string, ids ...string) *cluster {
 	t.Helper()
-	if _, err := exec.LookPath("btrfs"); err != nil || os.Getuid() != 0 {
-		t.Skip("needs root and btrfs-progs")
-	}
+	needs.Btrfs(t)
 
 	t.Parallel()
 	c := &cluster{t: t, cells: map[string]*cell{}}

@@ -13,9 +13,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 func TestStreamThatDoesNotApplyIsSentInFull(t *testing.T) {
+	tier.Integration(t)
 	a, b, _ := newCluster(t, "a b", one).start()
 	a.write(one, "large", large)
 	a.write(one, "file", 100)
@@ -35,6 +37,7 @@ func TestStreamThatDoesNotApplyIsSentInFull(t *testing.T) {
 }
 
 func TestDamagedCopyRepairsItself(t *testing.T) {
+	tier.Integration(t)
 	c := newCluster(t, "a b", one)
 	c.cells["a"].compareAfter = 100 * time.Millisecond
 	a, b, _ := c.start()
@@ -68,6 +71,7 @@ func TestDamagedCopyRepairsItself(t *testing.T) {
 }
 
 func TestCopyOnABadDiskRepairsItself(t *testing.T) {
+	tier.Integration(t)
 	c := newCluster(t, "a b", one)
 	c.cells["a"].compareAfter = 100 * time.Millisecond
 	a, b, _ := c.start()
@@ -117,6 +121,7 @@ func overwrite(t *testing.T, path string, old []byte) {
 
 // A false alarm would send the whole volume again and again.
 func TestChecksumsOfTrueCopiesAreEqual(t *testing.T) {
+	tier.Integration(t)
 	a, b, _ := newCluster(t, "a b", one).start()
 	a.write(one, "file", 100<<10)
 	b.awaitCurrent()

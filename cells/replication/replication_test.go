@@ -14,11 +14,13 @@ import (
 	"lattice/app"
 	"lattice/app/sessions"
 	"lattice/internal/diskspace"
+	"lattice/test/tier"
 )
 
 const large = 2 << 20 // bytes that don't compress, and so show whether a stream was a full one
 
 func TestCopyFollowsItsVolume(t *testing.T) {
+	tier.Integration(t)
 	a, b, _ := newCluster(t, "a b", one).start()
 	a.write(one, "large", large)
 	first := a.snapshot(app.SnapshotManual, one)
@@ -51,6 +53,7 @@ func TestCopyFollowsItsVolume(t *testing.T) {
 }
 
 func TestFlushWorksAfterRun(t *testing.T) {
+	tier.Integration(t)
 	a, b, _ := newCluster(t, "a b", one).start()
 	b.awaitCurrent()
 	a.stop()
@@ -61,6 +64,7 @@ func TestFlushWorksAfterRun(t *testing.T) {
 }
 
 func TestIdleVolumesWriteNothing(t *testing.T) {
+	tier.Integration(t)
 	a, b, _ := newCluster(t, "a b", one).start()
 	a.write(one, "file", 100)
 	b.awaitSame()
@@ -90,6 +94,7 @@ func TestIdleVolumesWriteNothing(t *testing.T) {
 }
 
 func TestCutStreamsLeaveAWholeSet(t *testing.T) {
+	tier.Integration(t)
 	a, b, _ := newCluster(t, "a b", one, two).start()
 	a.write(one, "large", large)
 	a.write(two, "large", large)
@@ -155,6 +160,7 @@ type readerFunc func([]byte) (int, error)
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
 func TestSlowCopyHoldsUpNoOther(t *testing.T) {
+	tier.Integration(t)
 	a, b, c := newCluster(t, "a b c", one).start()
 	a.write(one, "large", large)
 	b.awaitSame()
@@ -184,6 +190,7 @@ func TestSlowCopyHoldsUpNoOther(t *testing.T) {
 }
 
 func TestFailoverAndBack(t *testing.T) {
+	tier.Integration(t)
 	cluster := newCluster(t, "a b c", one)
 	a, b, c := cluster.start()
 	a.write(one, "large", large)
@@ -241,6 +248,7 @@ func TestFailoverAndBack(t *testing.T) {
 }
 
 func TestNewerCopyIsKeptAfterAFailover(t *testing.T) {
+	tier.Integration(t)
 	cluster := newCluster(t, "a b c", one, two)
 	a, b, c := cluster.start()
 	base := b.awaitSame()
@@ -262,6 +270,7 @@ func TestNewerCopyIsKeptAfterAFailover(t *testing.T) {
 }
 
 func TestCopyFollowsARollback(t *testing.T) {
+	tier.Integration(t)
 	cluster := newCluster(t, "a b", one)
 	a, b, _ := cluster.start()
 	a.write(one, "large", large)
@@ -280,6 +289,7 @@ func TestCopyFollowsARollback(t *testing.T) {
 }
 
 func TestPrimaryThatWentBackDeletesNothing(t *testing.T) {
+	tier.Integration(t)
 	a, b, _ := newCluster(t, "a b", one).start()
 	a.write(one, "only here", 100)
 	head := b.awaitSame()
@@ -293,6 +303,7 @@ func TestPrimaryThatWentBackDeletesNothing(t *testing.T) {
 }
 
 func TestConfirmedCopiesSurvivePowerCuts(t *testing.T) {
+	tier.Integration(t)
 	c := newCluster(t, "a b", one)
 	c.cells["a"].ownDisk("1G")
 	c.cells["b"].ownDisk("1G")
@@ -333,6 +344,7 @@ func TestConfirmedCopiesSurvivePowerCuts(t *testing.T) {
 }
 
 func TestCopyWaitsForRoom(t *testing.T) {
+	tier.Integration(t)
 	c := newCluster(t, "a b", one)
 	c.cells["b"].ownDisk("1G")
 	a, b, _ := c.start()
@@ -349,6 +361,7 @@ func TestCopyWaitsForRoom(t *testing.T) {
 }
 
 func TestOnlyThePrimaryIsHeard(t *testing.T) {
+	tier.Integration(t)
 	cluster := newCluster(t, "a b c", one)
 	cluster.decide(func(v *app.DesiredVolume) { v.Copies = []string{"b"} })
 	a, b, c := cluster.start()

@@ -14,8 +14,8 @@ import (
 
 	"lattice/app"
 	"lattice/cells/volumes"
-	"lattice/cells/volumes/btrfs"
 	"lattice/internal/diskspace/disktest"
+	"lattice/test/needs"
 )
 
 const dataID, logsID = "volume-data", "volume-logs"
@@ -56,9 +56,7 @@ func newCell(t *testing.T, name string) *cell { return openCell(t, name, 0) }
 // more for root than the cell holds back.
 func openCell(t *testing.T, name string, diskMB int64) *cell {
 	t.Helper()
-	if err := btrfs.Check(); err != nil {
-		t.Skip(err)
-	}
+	needs.Btrfs(t)
 
 	c := &cell{t: t, name: name, dir: filepath.Join(t.TempDir(), "disk", "volumes")}
 	if diskMB > 0 {

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"lattice/cli/cmdutil"
+	"lattice/test/needs"
 )
 
 // annID is an ID that no real user has.
@@ -25,10 +26,9 @@ func must(t *testing.T, errs ...error) {
 // sudoAsAnn sets the environment as 'sudo -E' would for a user with a private, temporary home.
 func sudoAsAnn(t *testing.T) *User {
 	t.Helper()
+	needs.Root(t)
 	home := t.TempDir()
-	if err := os.Chown(home, annID, annID); err != nil {
-		t.Skip("needs root, to act as another user")
-	}
+	must(t, os.Chown(home, annID, annID))
 	must(t, os.Chmod(home, 0o700), os.Chmod(filepath.Dir(home), 0o755))
 
 	for name, value := range map[string]any{

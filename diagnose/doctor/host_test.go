@@ -10,14 +10,13 @@ import (
 
 	"lattice/app"
 	"lattice/diagnose/doctor"
+	"lattice/test/needs"
 )
 
 // TestHost relies on the test host being able to run containers: only the taken port
 // and the unknown domain are reported.
 func TestHost(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("some checks need root")
-	}
+	needs.Root(t)
 
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 	"testing"
 
 	"lattice/internal/egress"
+	"lattice/test/tier"
 )
 
 // startMailServers returns the addresses of the servers of testdata/smtpd.py, by name.
@@ -48,6 +49,7 @@ func startMailServers(t *testing.T, dir string) (servers map[string]string) {
 }
 
 func TestMailReachesARealServer(t *testing.T) {
+	tier.Integration(t)
 	dir := t.TempDir()
 	servers := startMailServers(t, dir)
 	const ann = "ann%40example.com:s3cret%2F%23@"

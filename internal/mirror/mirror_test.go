@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lattice/internal/safefs"
+	"lattice/test/needs"
 )
 
 func TestMain(m *testing.M) {
@@ -37,9 +38,7 @@ type pair struct {
 }
 
 func newPair(t *testing.T) pair {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, to change owners")
-	}
+	needs.Root(t)
 	return openPair(t, t.TempDir(), t.TempDir())
 }
 

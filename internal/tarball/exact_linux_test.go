@@ -16,6 +16,7 @@ import (
 
 	"lattice/internal/safefs"
 	"lattice/internal/tarball"
+	"lattice/test/needs"
 )
 
 // describeTree lists everything that an exact copy keeps.
@@ -65,9 +66,7 @@ func describeTree(t *testing.T, dir string) string {
 }
 
 func TestExactCopy(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("needs root to set owners")
-	}
+	needs.Root(t)
 
 	dir := t.TempDir()
 	src := filepath.Join(dir, "src")

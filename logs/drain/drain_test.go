@@ -18,7 +18,9 @@ import (
 	"lattice/logs"
 	"lattice/logs/drain"
 	"lattice/logs/logstest"
+	"lattice/test/needs"
 	"lattice/test/porttest"
+	"lattice/test/tier"
 )
 
 // oddTexts are texts that get lost or changed easily.
@@ -58,6 +60,7 @@ func newLog(t *testing.T, n int) (log *logs.Store, texts []string) {
 }
 
 func TestSyslog(t *testing.T) {
+	tier.Integration(t)
 	cert := newCertificate(t)
 	pem := readFile(t, cert)
 	secure := fmt.Sprintf(`defaultNetstreamDriverCAFile="%[1]s" defaultNetstreamDriverCertFile="%[1]s" defaultNetstreamDriverKeyFile="%[1]s"`,
@@ -134,6 +137,7 @@ func TestSyslog(t *testing.T) {
 
 // A receiver that is killed and comes back gets every line, and maybe some twice.
 func TestSyslogServerIsKilled(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	port := porttest.Reserve(t)
 	server := newRsyslog(t, "", fmt.Sprintf("module(load=\"imtcp\")\ninput(type=\"imtcp\" address=\"127.0.0.1\" port=\"%d\")", port))
@@ -181,11 +185,9 @@ func TestSyslogServerIsKilled(t *testing.T) {
 // A receiver whose machine is gone without a word gets all lines when it's back. This test runs itself again in a network of
 // its own, in which it can cut the connection.
 func TestSyslogServerVanishes(t *testing.T) {
+	tier.Integration(t)
 	if os.Getenv("OWN_NETWORK") == "" {
-		if testing.Short() || os.Getuid() != 0 {
-			t.Skip("needs root, and half a minute")
-		}
-
+		needs.Root(t)
 		t.Parallel()
 		cmd := exec.Command("unshare", "--net", os.Args[0], "-test.run", "^TestSyslogServerVanishes$", "-test.v")
 		cmd.Env = append(os.Environ(), "OWN_NETWORK=1")
@@ -243,6 +245,7 @@ func TestSyslogServerVanishes(t *testing.T) {
 }
 
 func TestOpenTelemetryAndLoki(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := startCollector(t)
 	log, want := newLog(t, 700)

@@ -22,6 +22,7 @@ import (
 	"lattice/app"
 	"lattice/internal/egress"
 	"lattice/logs/drain"
+	"lattice/test/needs"
 	"lattice/test/porttest"
 )
 
@@ -71,9 +72,7 @@ type rsyslog struct {
 // newRsyslog prepares a server. input are its listeners, and global its further settings.
 func newRsyslog(t *testing.T, global, input string) *rsyslog {
 	t.Helper()
-	if _, err := exec.LookPath("rsyslogd"); err != nil {
-		t.Skip("rsyslog is not installed: see TEST_PACKAGES")
-	}
+	needs.Programs(t, "rsyslogd")
 
 	dir := t.TempDir()
 	r := &rsyslog{t: t, dir: dir, conf: filepath.Join(dir, "rsyslog.conf"), out: filepath.Join(dir, "out")}
@@ -132,7 +131,7 @@ func startCollector(t *testing.T) *collector {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(program); err != nil {
-		t.Skip("build/collector is missing: run make test-deps")
+		t.Skip("build/collector is missing: run make test-integration-deps")
 	}
 
 	otlp := fmt.Sprintf("127.0.0.1:%d", porttest.Reserve(t))

@@ -5,12 +5,12 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"lattice/test/needs"
 )
 
 func TestDataDirMayBeAMountPoint(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it mounts a file system, which needs root")
-	}
+	needs.Root(t)
 
 	dir := t.TempDir()
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, ""); err != nil {

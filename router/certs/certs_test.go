@@ -26,6 +26,7 @@ import (
 	"lattice/router/http1"
 	"lattice/router/httpproxy"
 	"lattice/test/acmetest"
+	"lattice/test/tier"
 )
 
 // writeCertificate creates a certificate for a name under lab.
@@ -241,6 +242,7 @@ func listener(t *testing.T) net.Listener {
 }
 
 func TestACME(t *testing.T) {
+	tier.Integration(t)
 	for _, challenge := range []string{"http-01", "tls-alpn-01"} {
 		t.Run(challenge, func(t *testing.T) {
 			plain, secure := listener(t), listener(t)
@@ -299,6 +301,7 @@ func TestACME(t *testing.T) {
 }
 
 func TestACMEFailureIsReported(t *testing.T) {
+	tier.Integration(t)
 	plain := listener(t)
 	secure := listener(t)
 	nobody := listener(t)

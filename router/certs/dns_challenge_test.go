@@ -14,6 +14,7 @@ import (
 	"lattice/app/wire"
 	"lattice/router/certs/dns01"
 	"lattice/test/acmetest"
+	"lattice/test/tier"
 )
 
 func TestNameFor(t *testing.T) {
@@ -30,6 +31,7 @@ func TestNameFor(t *testing.T) {
 }
 
 func TestWildcardIsObtainedAndRenewedWithoutVisitors(t *testing.T) {
+	tier.Integration(t)
 	knot := acmetest.StartNameServer(t, "example.com", map[string]string{"example.com": ""})
 	ca := acmetest.StartCA(t, string(knot), 0, 0)
 	records := dns01.New(dns01.Config{

@@ -20,6 +20,7 @@ import (
 	"lattice/app/wire"
 	"lattice/router/certs"
 	"lattice/store/storetest"
+	"lattice/test/tier"
 )
 
 func noLeader(context.Context, wire.ACMERequest) (wire.ACMEResponse, error) {
@@ -80,6 +81,7 @@ func waitForCopy(t *testing.T, dir string) {
 
 // The CA only reaches the router that nobody has visited. That one later serves the certificate without a leader.
 func TestRoutersShareACertificate(t *testing.T) {
+	tier.Integration(t)
 	for _, challenge := range []string{"http-01", "tls-alpn-01"} {
 		t.Run(challenge, func(t *testing.T) {
 			plain := listener(t)
@@ -118,6 +120,7 @@ func TestRoutersShareACertificate(t *testing.T) {
 
 // That is also how the directory of an older version gets into the store.
 func TestCertificateObtainedWithoutALeaderIsSharedLater(t *testing.T) {
+	tier.Integration(t)
 	plain := listener(t)
 	secure := listener(t)
 	other := listener(t)
@@ -175,6 +178,7 @@ func TestExchangeLocks(t *testing.T) {
 }
 
 func TestExchangeRefusesBadItemsAndDropsExpiredOnes(t *testing.T) {
+	tier.Integration(t)
 	l := newLeader(t)
 	file := map[string][]byte{"a.json": []byte("{}")}
 	put := func(name string, files map[string][]byte, expires time.Time) error {

@@ -11,10 +11,12 @@ import (
 
 	"lattice/internal/table"
 	"lattice/store"
+	"lattice/test/tier"
 )
 
 // TestBackends holds both backends to the contract of store.Backend.
 func TestBackends(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	// Each returns a function that begins a term, after the one before has been closed.
 	for name, prepare := range map[string]func(*testing.T) func() store.Backend{

@@ -19,6 +19,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"lattice/store"
+	"lattice/test/tier"
 )
 
 // soak returns how long a test of `make etcd-soak` runs, or otherwise.
@@ -135,6 +136,7 @@ func (c *cluster) injure(kind int) (string, func()) {
 }
 
 func TestHistoriesAreLinearizable(t *testing.T) {
+	tier.Long(t, "brains")
 	t.Parallel()
 	c := newCluster(t, 3)
 	h := &history{began: time.Now()}
@@ -217,6 +219,7 @@ func keepsItsTerm(t *testing.T, burden func(*cluster)) {
 }
 
 func TestNoElectionWithSlowDisks(t *testing.T) {
+	tier.Manual(t, "make etcd-soak")
 	t.Parallel()
 	keepsItsTerm(t, func(c *cluster) {
 		for _, b := range c.brains {
@@ -227,6 +230,7 @@ func TestNoElectionWithSlowDisks(t *testing.T) {
 }
 
 func TestNoElectionWithAllCoresBusy(t *testing.T) {
+	tier.Manual(t, "make etcd-soak")
 	t.Parallel()
 	keepsItsTerm(t, func(*cluster) {
 		for range 4 * runtime.NumCPU() {

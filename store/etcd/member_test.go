@@ -16,6 +16,7 @@ import (
 	"lattice/auth"
 	"lattice/internal/diskspace/disktest"
 	"lattice/store/etcd"
+	"lattice/test/tier"
 )
 
 func wantError(t *testing.T, err error, text string) {
@@ -36,6 +37,7 @@ func (b *brain) awaitProblem(text string) {
 }
 
 func TestGrowAndShrink(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := newCluster(t, 1)
 	ctx := t.Context()
@@ -79,6 +81,7 @@ func TestGrowAndShrink(t *testing.T) {
 }
 
 func TestATermThatBeginsAtOnceLasts(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	a := newCluster(t, 1).brains[0]
 	for range 5 { // a sole voter can read before it has applied anything as the leader
@@ -92,6 +95,7 @@ func TestATermThatBeginsAtOnceLasts(t *testing.T) {
 }
 
 func TestANewTermFencesTheOldOne(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	a := newCluster(t, 1).brains[0]
 
@@ -109,6 +113,7 @@ func TestANewTermFencesTheOldOne(t *testing.T) {
 }
 
 func TestALeaderThatIsCutOffChangesNothing(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := newCluster(t, 3)
 	old, oldTerm := c.elect(c.brains...)
@@ -133,6 +138,7 @@ func TestALeaderThatIsCutOffChangesNothing(t *testing.T) {
 }
 
 func TestATermEndsIfTheMemberHangsOrDies(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	a := newCluster(t, 1).brains[0]
 	term := a.campaign()
@@ -144,6 +150,7 @@ func TestATermEndsIfTheMemberHangsOrDies(t *testing.T) {
 }
 
 func TestTheLeadershipLeavesABrainThatDoesNotWantIt(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := newCluster(t, 3)
 	leader, term := c.elect(c.brains...)
@@ -152,6 +159,7 @@ func TestTheLeadershipLeavesABrainThatDoesNotWantIt(t *testing.T) {
 }
 
 func TestAMemberThatStopsHandsOver(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := newCluster(t, 2) // so that the other one could never win an election
 	leader, _ := c.elect(c.brains...)
@@ -166,6 +174,7 @@ func TestAMemberThatStopsHandsOver(t *testing.T) {
 }
 
 func TestFullDisks(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := emptyCluster(t)
 	for range 3 {
@@ -203,6 +212,7 @@ func TestFullDisks(t *testing.T) {
 }
 
 func TestAMemberFollowsItsAddress(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := newCluster(t, 3)
 	moved := c.brains[2]
@@ -213,6 +223,7 @@ func TestAMemberFollowsItsAddress(t *testing.T) {
 }
 
 func TestAMemberThatHasLostItsDataStaysOut(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	b := newCluster(t, 3).brains[1]
 	b.crash()
@@ -221,6 +232,7 @@ func TestAMemberThatHasLostItsDataStaysOut(t *testing.T) {
 }
 
 func TestOnlyBrainsCanTalkToAMember(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := emptyCluster(t)
 	c.direct = true
@@ -247,6 +259,7 @@ func TestOnlyBrainsCanTalkToAMember(t *testing.T) {
 }
 
 func TestOpenRefusesADirectoryInUse(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	_, err := etcd.Open(newCluster(t, 1).brains[0].cfg)
 	wantError(t, err, "already running")
@@ -265,6 +278,7 @@ func files(t *testing.T, dir string) (list string) {
 }
 
 func TestAnIdleClusterWritesNothing(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := newCluster(t, 3)
 	_, term := c.elect(c.brains...)
@@ -291,6 +305,7 @@ func TestAnIdleClusterWritesNothing(t *testing.T) {
 }
 
 func TestOldValuesAreDropped(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := newCluster(t, 1)
 	a := c.brains[0]
@@ -318,6 +333,7 @@ func TestOldValuesAreDropped(t *testing.T) {
 }
 
 func TestReadHasWhatTheSurvivorDoesNotKnowToBeCommitted(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := newCluster(t, 2)
 	leader, term := c.elect(c.brains...)
@@ -347,6 +363,7 @@ func TestReadHasWhatTheSurvivorDoesNotKnowToBeCommitted(t *testing.T) {
 }
 
 func TestTheMemberEndsWithItsBrain(t *testing.T) {
+	tier.Integration(t)
 	if dir := os.Getenv("BRAIN_DIR"); dir != "" {
 		a := emptyCluster(t).add(dir).start()
 		check(t, a.campaign().Commit(batch("k/1", "kept")))

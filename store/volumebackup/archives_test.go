@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 func TestArchivesAreKeptAndNoticeDamage(t *testing.T) {
+	tier.Integration(t)
 	for name, place := range places {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -7,9 +7,11 @@ import (
 
 	"lattice/app"
 	"lattice/internal/diskspace/disktest"
+	"lattice/test/tier"
 )
 
 func TestAProjectLeavesRoomForOthers(t *testing.T) {
+	tier.Integration(t)
 	s := open(t, Config{Location: disktest.New(t, 50)})
 	for _, tt := range []struct {
 		project string

@@ -26,6 +26,7 @@ import (
 
 	"lattice/app"
 	"lattice/internal/table"
+	"lattice/test/tier"
 )
 
 func must[T any](v T, err error) func(testing.TB) T {
@@ -195,6 +196,7 @@ func TestFilesAreWrittenWholeOrNotAtAll(t *testing.T) {
 }
 
 func TestSlowServersWorkAndStalledOnesFail(t *testing.T) {
+	tier.Integration(t)
 	for _, name := range []string{"S3", "SFTP"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -235,6 +237,7 @@ func TestSlowServersWorkAndStalledOnesFail(t *testing.T) {
 }
 
 func TestSFTPChecksTheHostKey(t *testing.T) {
+	tier.Integration(t)
 	cfg := newSFTP(t, &line{})
 	host, _, _ := strings.Cut(string(must(os.ReadFile(cfg.SFTPKnownHosts))(t)), " ")
 	other := must(ssh.NewPublicKey(ed25519.PublicKey(random(32))))(t)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 const newPassphrase = "a brand new passphrase"
@@ -128,6 +129,7 @@ func TestWhereARepositoryIsExpected(t *testing.T) {
 }
 
 func TestThePassphraseCanBeChanged(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	ctx := t.Context()
 	first := newDirectory(t, nil)

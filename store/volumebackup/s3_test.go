@@ -13,6 +13,7 @@ import (
 
 	"lattice/app"
 	"lattice/test/s3test"
+	"lattice/test/tier"
 )
 
 // newS3 starts an S3 server with the bucket lab.
@@ -28,8 +29,9 @@ func writeS3Credentials(t *testing.T, secret string) string {
 
 // A backup over a slow line is complete, and one that stalls fails, isn't listed, and doesn't harm the next one.
 func TestBackupsInARealS3Server(t *testing.T) {
+	tier.Long(t, "data")
 	if s3test.MinIO == "" {
-		t.Skip("run it with make test-s3")
+		t.Skip("there is no MinIO: 'make test-long' installs it if you have micromamba")
 	}
 
 	t.Parallel()

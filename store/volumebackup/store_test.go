@@ -18,6 +18,7 @@ import (
 
 	"lattice/app"
 	"lattice/internal/restic"
+	"lattice/test/tier"
 )
 
 const passphrase = "correct horse battery"
@@ -43,6 +44,7 @@ func upload(a *Access, b app.VolumeBackup, content []byte) error {
 }
 
 func TestLifeOfARepository(t *testing.T) {
+	tier.Long(t, "data")
 	t.Parallel()
 	cfg := newDirectory(t, nil)
 	ctx := t.Context()
@@ -141,6 +143,7 @@ func TestLifeOfARepository(t *testing.T) {
 }
 
 func TestTheStateIsOnlySavedWhole(t *testing.T) {
+	tier.Long(t, "data")
 	t.Parallel()
 	var l line
 	cfg := newS3(t, &l)

@@ -1,9 +1,11 @@
 # Included from the top Makefile. The benchmarks install their peers from Debian, among them Docker, nginx and HAProxy.
 
+##@ Benchmarks
+
 .PHONY: bench
 bench: bench-start bench-images bench-network bench-logs bench-router bench-scheduler bench-scale bench-failover bench-compose bench-deploy bench-volumes bench-backups bench-sleep bench-forks ## run all benchmarks
 
-# An older revision to compare with: make bench-router BASE=8863a4f7
+# An older revision to compare with: make bench-router BASE=c70caecc
 BASE_DIR = $(CACHE)/base/$(BASE)
 
 $(CACHE)/base/%/bin/bench-router: $(CACHE)/base/%/bin/lattice
@@ -20,11 +22,9 @@ bench-start: build $(if $(BASE),$(BASE_DIR)/bin/lattice) ## time from create to 
 bench-images: build ## time to pull an image, beside ctr, on one cell and on three at once
 	$(GO) run ./test/bench/images
 
-# Docker doesn't start: the benchmark runs its own daemon.
 .PHONY: bench-network
 bench-network: build ## throughput and latency between apps, beside the bare network and Docker's bridge
-	@dpkg -s docker.io >/dev/null 2>&1 || { apt-get update -qq && RUNLEVEL=1 DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends docker.io iptables && \
-	  { systemctl disable --now docker.service docker.socket containerd >/dev/null 2>&1 || true; }; }
+	@tool/apt-install docker.io iptables
 	$(GO) run ./test/bench/network
 
 .PHONY: bench-compose
@@ -33,7 +33,7 @@ bench-compose: docker build ## up, restart, run and down of five services, besid
 
 .PHONY: bench-deploy
 bench-deploy: docker build ## a one-line change from git push to the new answer, beside docker compose up -d --build
-	@$(call apt,git)
+	@tool/apt-install git
 	$(GO) build -o bin/bench-deploy ./test/bench/deploy
 	@test/bench/deploy.sh bin/lattice $(DOCKER) bin/bench-deploy $(ROUNDS)
 
@@ -45,7 +45,7 @@ $(CACHE)/syslog-ng:
 
 .PHONY: bench-logs
 bench-logs: build $(CACHE)/syslog-ng ## logs beside rsyslog and syslog-ng, and searches beside ripgrep
-	@$(call apt,rsyslog rsyslog-openssl ripgrep openssl procps iproute2 libivykis0 libnet1 libpcre3 libwrap0 libglib2.0-0 libjson-c5)
+	@tool/apt-install rsyslog rsyslog-openssl ripgrep openssl procps iproute2 libivykis0 libnet1 libpcre3 libwrap0 libglib2.0-0 libjson-c5
 	$(GO) build -o bin/bench-logs ./test/bench/logs
 	@bin/bench-logs -syslog-ng $(CACHE)/syslog-ng
 
@@ -64,24 +64,23 @@ $(CACHE)/nomad/bin/nomad:
 
 NOMAD ?= $(CACHE)/nomad/bin/nomad
 
-# Debian's keepalived doesn't start without a configuration.
 .PHONY: bench-failover
 bench-failover: build $(NOMAD) ## cut off the leader of three brains 20 times, beside Nomad and keepalived
-	@$(call apt,keepalived)
+	@tool/apt-install keepalived
 	$(GO) build -o bin/bench-failover ./test/bench/failover
 	@bin/bench-failover -nomad $(NOMAD) $(if $(ROUNDS),-cuts $(ROUNDS))
 
 # A quick run: make bench-volumes ARGS='-large-mb 200 -rounds 1 -scale 1 -idle 10s -failovers 1'
 .PHONY: bench-volumes
 bench-volumes: build ## PostgreSQL on volumes with copies; small changes beside rsync; moves, failovers and idle volumes
-	@$(call apt,btrfs-progs rsync postgresql busybox-static)
+	@tool/apt-install btrfs-progs rsync postgresql busybox-static
 	$(GO) build -o bin/bench-volumes ./test/bench/volumes
 	@bin/bench-volumes $(ARGS)
 
 # A quick run: make bench-backups MB=200 ROUNDS=1
 .PHONY: bench-backups
-bench-backups: build $(OLDER) ## time, room and pause of a plain volume's backups, beside restic alone and version 0.2.0
-	@$(call apt,restic sqlite3 busybox-static)
+bench-backups: build $(OLDER) ## time, room and pause of a plain volume's backups, beside restic alone and version 0.3.0
+	@tool/apt-install restic sqlite3 busybox-static
 	$(GO) build -o bin/bench-backups ./test/bench/backups
 	@bin/bench-backups -base $(OLDER) $(if $(MB),-mb $(MB)) $(if $(ROUNDS),-rounds $(ROUNDS))
 
@@ -102,25 +101,18 @@ $(SLEEPERS): | $(GITEA)
 # A quick run: make bench-sleep ARGS='-only thaw,wake,memory -apps 10 -rounds 1'
 .PHONY: bench-sleep
 bench-sleep: build $(SLEEPERS) $(OLDER) ## memory and CPU time of sleeping apps, and how fast they wake; turns on a swap file while it runs
-	@$(call apt,postgresql busybox-static)
+	@tool/apt-install postgresql busybox-static
 	$(GO) build -o bin/bench-sleep ./test/bench/sleep
 	@bin/bench-sleep -layer $(SLEEPERS) -base $(OLDER) $(ARGS)
 
 # A quick run: make bench-forks MB=100 FORKS=3 ROUNDS=1
 .PHONY: bench-forks
 bench-forks: build ## time, disk and memory of forks of PostgreSQL, beside dump and restore; turns on a swap file for a moment
-	@$(call apt,btrfs-progs postgresql busybox-static python3-flask python3-gunicorn python3-psycopg2 python3-pkg-resources)
+	@tool/apt-install btrfs-progs postgresql busybox-static python3-flask python3-gunicorn python3-psycopg2 python3-pkg-resources
 	$(GO) build -o bin/bench-forks ./test/bench/forks
 	@bin/bench-forks $(if $(MB),-mb $(MB)) $(if $(FORKS),-forks $(FORKS)) $(if $(ROUNDS),-rounds $(ROUNDS))
 
-# The router's peers. Debian starts what it installs: that is undone, because
-# they want port 80.
-PEERS := nginx-light haproxy caddy
-
 .PHONY: bench-router
 bench-router: $(if $(BASE),$(BASE_DIR)/bin/bench-router) ## the router beside nginx, HAProxy, Caddy and httputil.ReverseProxy
-	@$(call apt,wrk)
-	@for p in $(PEERS); do dpkg -s $$p >/dev/null 2>&1 && continue; \
-	  apt-get update -qq && RUNLEVEL=1 DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $$p || exit 1; \
-	  systemctl disable --now $${p%-light} >/dev/null 2>&1 || true; done
+	@tool/apt-install wrk nginx-light haproxy caddy
 	$(GO) run ./test/bench/router $(if $(BASE),-base $(BASE_DIR)/bin/bench-router)

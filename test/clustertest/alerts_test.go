@@ -15,6 +15,7 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 // An inbox is a webhook that remembers the alerts in its messages.
@@ -94,7 +95,10 @@ var crasher = app.App{
 	Name: "crasher", Spec: app.Spec{Image: clustertest.Image, Command: []string{"exit", "3"}}, Scale: app.Scale{Instances: 1},
 }
 
-func TestAlerts(t *testing.T) { clustertest.Virtual(t, testAlerts) }
+//test:race
+func TestAlerts(t *testing.T) {
+	clustertest.Virtual(t, testAlerts)
+}
 
 func testAlerts(t *testing.T) {
 	c := clustertest.New(t)
@@ -179,6 +183,7 @@ func testAlerts(t *testing.T) {
 }
 
 func TestAlertsSurviveFailover(t *testing.T) {
+	tier.Long(t, "brains")
 	t.Parallel()
 	c := clustertest.NewThree(t)
 	ctx := t.Context()

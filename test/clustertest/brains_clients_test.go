@@ -11,9 +11,11 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 func TestEveryBrainServesAndCellsOutlastTheirs(t *testing.T) {
+	tier.Long(t, "brains")
 	t.Parallel()
 	c := clustertest.NewThree(t)
 	cell := c.AddCell("cell")

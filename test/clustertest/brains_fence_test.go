@@ -23,6 +23,7 @@ import (
 	"lattice/node/replica/quorum"
 	"lattice/store"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 // An access reads or writes the quota of a project, which serves as a register. Each value is written only once.
@@ -168,6 +169,7 @@ func (s *startCounter) check(t *testing.T, c *clustertest.Cluster, acknowledged 
 
 // HISTORY_FAULTS sets the number of faults; by default, there is one of each kind. See `make linearizability`.
 func TestHistoriesAreLinearizable(t *testing.T) {
+	tier.Long(t, "brains")
 	t.Parallel()
 	c := clustertest.NewThree(t)
 	h := &history{began: time.Now()}
@@ -339,6 +341,7 @@ func testCellsRefuseASupersededBrain(t *testing.T) {
 
 // The new leader has never had a report from the old one's cell.
 func TestInstancesOfAStoppedLeaderKeepTheirRoutes(t *testing.T) {
+	tier.Long(t, "brains")
 	t.Parallel()
 	c := clustertest.NewThree(t)
 	old := c.Leader()

@@ -13,9 +13,11 @@ import (
 	"lattice/registry"
 	"lattice/store/storetest"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 func TestImagesAreOnAllBrains(t *testing.T) {
+	tier.Long(t, "brains")
 	t.Parallel()
 	c := clustertest.New(t)
 	push := func(image string) {

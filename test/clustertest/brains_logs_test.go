@@ -18,10 +18,12 @@ import (
 	"lattice/logs/drain"
 	"lattice/logs/logstest"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 // The first app's cell is gone when the leader dies, so only a brain can have its lines.
 func TestLogsAndEventsSurviveFailovers(t *testing.T) {
+	tier.Long(t, "brains")
 	t.Parallel()
 	c := clustertest.New(t)
 	c.AddBrain("brain-b")

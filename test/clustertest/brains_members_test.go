@@ -24,6 +24,7 @@ import (
 	"lattice/node/replica/quorum"
 	"lattice/store"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 // waitRoles waits until the brains are healthy and have these roles, sorted.
@@ -85,6 +86,7 @@ func keepCreating(t *testing.T, c *clustertest.Cluster) func() []string {
 }
 
 func TestFromOneBrainToThreeAndBack(t *testing.T) {
+	tier.Long(t, "brains")
 	t.Parallel()
 	c := clustertest.NewWithCell(t)
 	c.Create("web", 2, app.Spec{})
@@ -124,6 +126,7 @@ func TestFromOneBrainToThreeAndBack(t *testing.T) {
 }
 
 func TestJoinsThatFailLeaveOneBrain(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	busy, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -176,6 +179,7 @@ func TestJoinsThatFailLeaveOneBrain(t *testing.T) {
 
 // The worst case: the brains that were given up have kept their majority.
 func TestFormerBrainsYieldToARecoveredOne(t *testing.T) {
+	tier.Long(t, "brains")
 	t.Parallel()
 	c := clustertest.NewThree(t)
 	c.Create("web", 3, app.Spec{})

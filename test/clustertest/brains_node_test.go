@@ -18,6 +18,7 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 func waitRouted(c *clustertest.Cluster, name string, routers ...*clustertest.Node) {
@@ -27,6 +28,7 @@ func waitRouted(c *clustertest.Cluster, name string, routers ...*clustertest.Nod
 }
 
 func TestAnotherBrainTakesOver(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.NewThree(t, "--receptor")
 	c.Create("web", 3, app.Spec{})
@@ -80,6 +82,7 @@ func TestAnotherBrainTakesOver(t *testing.T) {
 // Without any leader, a brain starts with the routes, certificates and gossip keys that it had as a standby. Those
 // that have lost their own certificate get a new one.
 func TestBrainWithoutCellStartsAlone(t *testing.T) {
+	tier.Long(t, "brains")
 	t.Parallel()
 	c := clustertest.New(t)
 	c.SetTunnels(true)

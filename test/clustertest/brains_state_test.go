@@ -22,6 +22,7 @@ import (
 	"lattice/node/replica/backup"
 	"lattice/node/replica/state"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 // browserCall sends a browser's request to one brain, and returns the status, or 0, and the token of a new session.
@@ -58,6 +59,7 @@ func setDomain(n *clustertest.Node, domain string) {
 }
 
 func TestSettingsAndLoginsOutlastTheLeader(t *testing.T) {
+	tier.Long(t, "brains")
 	t.Parallel()
 	c := clustertest.New(t)
 	viewer := addUser(t, c, "viewer", "shop")
@@ -117,6 +119,7 @@ func TestSettingsAndLoginsOutlastTheLeader(t *testing.T) {
 }
 
 func TestBrainThatLostItsDirectory(t *testing.T) {
+	tier.Long(t, "brains")
 	t.Parallel()
 	c := clustertest.New(t)
 	var alone bytes.Buffer
@@ -172,6 +175,7 @@ func TestBrainThatLostItsDirectory(t *testing.T) {
 }
 
 func TestBackupsOfSeveralBrains(t *testing.T) {
+	tier.Long(t, "brains")
 	t.Parallel()
 	c := clustertest.New(t)
 	c.AddCell("a")

@@ -11,6 +11,7 @@ import (
 	"lattice/app/appdiff"
 	"lattice/apply"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 func TestSettingsMadeByHandStay(t *testing.T) { clustertest.Virtual(t, testSettingsMadeByHandStay) }
@@ -71,6 +72,7 @@ func testSettingsMadeByHandStay(t *testing.T) {
 }
 
 func TestAccessGrantedByHandIsNotForDeploys(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.New(t)
 	c.AddCell("a")

@@ -14,6 +14,7 @@ import (
 	"lattice/apply/template"
 	"lattice/test/clustertest"
 	"lattice/test/gittest"
+	"lattice/test/tier"
 )
 
 const wikiTemplate = `
@@ -36,6 +37,7 @@ func expectCatalogError(t *testing.T, err error, want string) {
 }
 
 func TestCatalogFromGit(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.New(t)
 	ctx := t.Context()
@@ -73,6 +75,7 @@ func TestCatalogFromGit(t *testing.T) {
 }
 
 func TestEditorDeploysTemplates(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.NewWithCell(t)
 	ctx := t.Context()
@@ -122,6 +125,7 @@ func TestEditorDeploysTemplates(t *testing.T) {
 
 // TestDokploysCatalog plans each template without grants: as an editor, and else as an admin, who may publish ports.
 func TestDokploysCatalog(t *testing.T) {
+	tier.Manual(t, "go test -run TestDokploysCatalog")
 	dir := os.Getenv("LATTICE_TEST_CATALOG")
 	if dir == "" {
 		t.Skip("set LATTICE_TEST_CATALOG to a clone of https://github.com/Dokploy/templates")

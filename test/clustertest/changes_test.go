@@ -127,7 +127,10 @@ func testEvacuateOnStop(t *testing.T) {
 	c.Wait("the cell accepts instances again", func() bool { s := c.Cell("b"); return s.State == app.CellAlive && !s.Draining })
 }
 
-func TestSessions(t *testing.T) { clustertest.Virtual(t, testSessions) }
+//test:race
+func TestSessions(t *testing.T) {
+	clustertest.Virtual(t, testSessions)
+}
 
 func testSessions(t *testing.T) {
 	c := clustertest.New(t)
@@ -171,7 +174,10 @@ func testSessions(t *testing.T) {
 	}
 }
 
-func TestLogsAndEvents(t *testing.T) { clustertest.Virtual(t, testLogsAndEvents) }
+//test:race
+func TestLogsAndEvents(t *testing.T) {
+	clustertest.Virtual(t, testLogsAndEvents)
+}
 
 func testLogsAndEvents(t *testing.T) {
 	c := clustertest.New(t)

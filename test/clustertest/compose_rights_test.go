@@ -9,10 +9,12 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 // Otherwise a project could wait for another to publish a port, and then get its connections.
 func TestAnExitedServiceCannotTakeItsPortBack(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.New(t)
 	ctx := t.Context()

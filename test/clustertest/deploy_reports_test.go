@@ -8,9 +8,11 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 func TestDeployOnTheBrainSaysWhatItDoes(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.New(t)
 	c.AddCell("a")

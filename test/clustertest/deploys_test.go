@@ -14,6 +14,7 @@ import (
 	"lattice/app"
 	"lattice/test/clustertest"
 	"lattice/test/gittest"
+	"lattice/test/tier"
 )
 
 // beginDeploy lets the brain deploy to the project shop. files are names and contents in turns.
@@ -47,7 +48,9 @@ func appNames(t *testing.T, c *clustertest.Cluster) (names []string) {
 	return names
 }
 
+//test:race
 func TestDeploysOnTheBrain(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.New(t)
 	ctx := t.Context()
@@ -174,6 +177,7 @@ volumes: {data: {}}`)
 }
 
 func TestFailedRenameGuardsTheData(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := newSnapshotCluster(t, "a")
 	repo := gittest.New(t)
@@ -212,6 +216,7 @@ func TestFailedRenameGuardsTheData(t *testing.T) {
 
 // A renamed service takes over the port. Once the old one is being removed, the new one has to stay.
 func TestCommitRenamesAService(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.NewWithCell(t)
 	ctx := t.Context()
@@ -259,6 +264,7 @@ func TestCommitRenamesAService(t *testing.T) {
 }
 
 func TestDeployOfALeaderThatDies(t *testing.T) {
+	tier.Long(t, "brains")
 	t.Parallel()
 	c := clustertest.NewThree(t)
 	must(0, c.PushImage("cluster/shop/web", c.Ready.Token))(t)

@@ -11,10 +11,12 @@ import (
 	"lattice/app"
 	"lattice/test/acmetest"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 // The CA reaches no router. Only the first brain is given the options, and the cell has no credentials.
 func TestCertificatesByDNSChallenge(t *testing.T) {
+	tier.Long(t, "brains")
 	t.Parallel()
 	knot := acmetest.StartNameServer(t, "example.com", map[string]string{
 		"example.com": "_acme-challenge.late CNAME delegated", "example.org": "shop A 127.0.0.1",

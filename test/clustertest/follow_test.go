@@ -26,6 +26,7 @@ import (
 	"lattice/app"
 	"lattice/apply"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 // A following is a cluster, and Debian's docker-registry behind a proxy that records requests. For the repository private, the
@@ -150,6 +151,7 @@ func (f *following) expectNoUpdate(name string, settings app.Follow) {
 var ownTag = app.Follow{Tags: app.FollowTag}
 
 func TestFollowRemembersRollbacksAcrossAFailover(t *testing.T) {
+	tier.Long(t, "brains")
 	t.Parallel()
 	f := newFollowing(t, clustertest.NewThree(t))
 	ctx := t.Context()
@@ -184,6 +186,7 @@ func TestFollowRemembersRollbacksAcrossAFailover(t *testing.T) {
 }
 
 func TestFollow(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.New(t)
 	c.AddCell("a", "--allow-privileged")

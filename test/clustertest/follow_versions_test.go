@@ -15,6 +15,7 @@ import (
 	"lattice/app"
 	"lattice/test/clustertest"
 	"lattice/test/fakehost"
+	"lattice/test/tier"
 )
 
 // releaseBuilt pushes an index whose images for amd64 and arm64 were built in the given years, and returns its digest.
@@ -59,6 +60,7 @@ func followOnlyWhatIsNewer(f *following) {
 }
 
 func TestFollowTogether(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	f := newFollowing(t, clustertest.New(t))
 	f.AddCell("a")

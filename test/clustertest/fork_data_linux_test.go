@@ -12,8 +12,9 @@ import (
 
 	"lattice/api"
 	"lattice/app"
-	"lattice/cells/volumes/btrfs"
 	"lattice/test/clustertest"
+	"lattice/test/needs"
+	"lattice/test/tier"
 )
 
 // A forkFarm is a cluster with the project shop, whose volumes have a file "f".
@@ -24,9 +25,7 @@ type forkFarm struct {
 }
 
 func newForkFarm(t *testing.T, flags ...string) *forkFarm {
-	if err := btrfs.Check(); err != nil {
-		t.Skip(err)
-	}
+	needs.Btrfs(t)
 	f := &forkFarm{Cluster: clustertest.New(t), t: t, cells: map[string]*clustertest.Node{}}
 	f.addCell("a", flags...)
 	return f
@@ -136,7 +135,10 @@ func (f *forkFarm) refused(err error, want string) {
 	}
 }
 
-func TestForkDataOfSeveralCells(t *testing.T) { clustertest.Virtual(t, testForkDataOfSeveralCells) }
+func TestForkDataOfSeveralCells(t *testing.T) {
+	tier.Integration(t)
+	clustertest.Virtual(t, testForkDataOfSeveralCells)
+}
 
 func testForkDataOfSeveralCells(t *testing.T) {
 	f := newForkFarm(t)
@@ -177,7 +179,10 @@ func testForkDataOfSeveralCells(t *testing.T) {
 	f.expect("data.bare", "")
 }
 
-func TestForkDataOnACopy(t *testing.T) { clustertest.Virtual(t, testForkDataOnACopy) }
+func TestForkDataOnACopy(t *testing.T) {
+	tier.Integration(t)
+	clustertest.Virtual(t, testForkDataOnACopy)
+}
 
 func testForkDataOnACopy(t *testing.T) {
 	f := newForkFarm(t)
@@ -216,7 +221,10 @@ func testForkDataOnACopy(t *testing.T) {
 	}
 }
 
-func TestForkDataFromASnapshot(t *testing.T) { clustertest.Virtual(t, testForkDataFromASnapshot) }
+func TestForkDataFromASnapshot(t *testing.T) {
+	tier.Integration(t)
+	clustertest.Virtual(t, testForkDataFromASnapshot)
+}
 
 func testForkDataFromASnapshot(t *testing.T) {
 	f := newForkFarm(t)

@@ -13,6 +13,7 @@ import (
 	"lattice/app"
 	"lattice/apply"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 // A workbench deploys a directory with a local engine, and keeps what that says.
@@ -162,6 +163,7 @@ services:
 }
 
 func TestForksHaveTheirOwnVariablesAndURLs(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.NewWithCell(t)
 	ctx := t.Context()

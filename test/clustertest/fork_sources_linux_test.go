@@ -16,6 +16,7 @@ import (
 	"lattice/internal/diskspace"
 	"lattice/internal/diskspace/disktest"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 // newHostFarm returns a farm whose cell allows a directory with these files.
@@ -43,7 +44,10 @@ func (f *forkFarm) filesOf(st app.ForkStatus) string {
 	return strings.Join(names, " ")
 }
 
-func TestForkDataOfHostPaths(t *testing.T) { clustertest.Virtual(t, testForkDataOfHostPaths) }
+func TestForkDataOfHostPaths(t *testing.T) {
+	tier.Integration(t)
+	clustertest.Virtual(t, testForkDataOfHostPaths)
+}
 
 func testForkDataOfHostPaths(t *testing.T) {
 	f, dir := newHostFarm(t, "site/index", "site/secret", "site/uploads/photo", "real.conf")
@@ -83,7 +87,10 @@ func testForkDataOfHostPaths(t *testing.T) {
 	f.refused(err, "isn't ready")
 }
 
-func TestForkDataFromABackup(t *testing.T) { clustertest.Virtual(t, testForkDataFromABackup) }
+func TestForkDataFromABackup(t *testing.T) {
+	tier.Integration(t)
+	clustertest.Virtual(t, testForkDataFromABackup)
+}
 
 func testForkDataFromABackup(t *testing.T) {
 	f, dir := newHostFarm(t, "site/index")
@@ -111,7 +118,10 @@ func testForkDataFromABackup(t *testing.T) {
 	f.refused(f.begin("two", latest), "doesn't include volume web.shop/uploads/0")
 }
 
-func TestForkDataLeftByACrash(t *testing.T) { clustertest.Virtual(t, testForkDataLeftByACrash) }
+func TestForkDataLeftByACrash(t *testing.T) {
+	tier.Integration(t)
+	clustertest.Virtual(t, testForkDataLeftByACrash)
+}
 
 func testForkDataLeftByACrash(t *testing.T) {
 	f := newForkFarm(t)
@@ -130,7 +140,10 @@ func testForkDataLeftByACrash(t *testing.T) {
 	f.Wait("only the parent has volumes", func() bool { return len(f.volumes()) == 2 })
 }
 
-func TestForkDataWithoutItsCopy(t *testing.T) { clustertest.Virtual(t, testForkDataWithoutItsCopy) }
+func TestForkDataWithoutItsCopy(t *testing.T) {
+	tier.Integration(t)
+	clustertest.Virtual(t, testForkDataWithoutItsCopy)
+}
 
 func testForkDataWithoutItsCopy(t *testing.T) {
 	f := newForkFarm(t)
@@ -144,6 +157,7 @@ func testForkDataWithoutItsCopy(t *testing.T) {
 }
 
 func TestForkDataGivesWayToAFailover(t *testing.T) {
+	tier.Integration(t)
 	clustertest.Virtual(t, testForkDataGivesWayToAFailover)
 }
 
@@ -170,6 +184,7 @@ func testForkDataGivesWayToAFailover(t *testing.T) {
 }
 
 func TestForkDataStopsFirstOnAFullDisk(t *testing.T) {
+	tier.Integration(t)
 	clustertest.Virtual(t, testForkDataStopsFirstOnAFullDisk)
 }
 
@@ -195,6 +210,7 @@ func testForkDataStopsFirstOnAFullDisk(t *testing.T) {
 }
 
 func TestForkDataIsRefreshedAfterALoss(t *testing.T) {
+	tier.Integration(t)
 	clustertest.Virtual(t, testForkDataIsRefreshedAfterALoss)
 }
 
@@ -216,6 +232,7 @@ func testForkDataIsRefreshedAfterALoss(t *testing.T) {
 }
 
 func TestForkDataOutlastsARestoredBrain(t *testing.T) {
+	tier.Integration(t)
 	clustertest.Virtual(t, testForkDataOutlastsARestoredBrain)
 }
 

@@ -21,6 +21,7 @@ import (
 	"lattice/app"
 	"lattice/store"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 // A victim is the project zebra, with an object of every kind. Users of the project shop attack it.
@@ -327,6 +328,7 @@ var varying = regexp.MustCompile(`\d{4}-\d\d-\d\dt[\d:.]+z|[0-9a-f]{8}[0-9a-f-]{
 
 // TestProjectsAreIsolated creates every kind of object in one project, and tries every path and name from another.
 func TestProjectsAreIsolated(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	v := newVictim(t)
 	editor := addUser(t, v.Cluster, "editor", "shop")

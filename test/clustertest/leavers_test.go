@@ -17,6 +17,7 @@ import (
 	"lattice/app"
 	"lattice/test/clustertest"
 	"lattice/test/gittest"
+	"lattice/test/tier"
 )
 
 // setUpWork has a user store work of every kind in the project shop.
@@ -72,6 +73,7 @@ func addAdmin(t *testing.T, c *clustertest.Cluster, name string) caller {
 }
 
 func TestUserLeaves(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.NewWithCell(t)
 	ctx := t.Context()
@@ -145,6 +147,7 @@ func testRemovedUserCannotFinishARequest(t *testing.T) {
 }
 
 func TestCommitOnlyHasWhatWasGranted(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.NewWithCell(t)
 	ctx := t.Context()

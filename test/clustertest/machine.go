@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"lattice/internal/memnet"
+	"lattice/test/porttest"
 )
 
 // A machine is a host of the network.
@@ -66,6 +67,18 @@ func (n *network) find(matches func(*machine) bool) *machine {
 		return n.machines[i]
 	}
 	return nil
+}
+
+// Listen opens a port for a node or a container. In real time, that's a port of the test's own machine, where another program
+// may be listening on all addresses. So the test fails unless it has reserved the port, or has its own network.
+func (m *machine) Listen(network, address string) (net.Listener, error) {
+	_, service, _ := net.SplitHostPort(address)
+	port, _ := strconv.Atoi(service)
+	isFixed := port != 0 && !porttest.IsReserved(port)
+	if isFixed && !m.net.virtual && !isIsolated() {
+		m.net.t.Errorf("the test listens on this machine's port %d: use clustertest.Port, or run it as root after IsolateNetwork", port)
+	}
+	return m.Host.Listen(network, address)
 }
 
 func (m *machine) dataDir() string { return filepath.Join(m.dir, "data") }

@@ -16,6 +16,7 @@ import (
 // TestMain runs tests in virtual time while those in real time wait. -parallel is the number of the latter, which must stay
 // low: a node that waits too long for a CPU becomes suspect.
 func TestMain(m *testing.M) {
+	clustertest.IsolateNetwork()
 	flag.Parse()
 	cpus := runtime.GOMAXPROCS(0)
 	inRealTime := cpus + 2

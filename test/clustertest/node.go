@@ -58,7 +58,7 @@ func (n *Node) replacePeerPort(flags []string) []string {
 // configure applies the settings that have no flags to each role of a node.
 func (c *Cluster) configure(n *Node, roles ...*config.Common) {
 	for _, cfg := range roles {
-		cfg.Net = netstack.Network{Stack: n.machine.Host}
+		cfg.Net = netstack.Network{Stack: n.machine}
 		cfg.SharesProcess = true
 		cfg.AfterCommit = c.afterCommit
 		cfg.AlertSpeed = alertSpeed

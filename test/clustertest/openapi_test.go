@@ -18,11 +18,13 @@ import (
 	"lattice/app/wire"
 	"lattice/auth"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 // TestOpenAPI calls every operation of the OpenAPI document, so a new one fails it until it is part of the tour.
 // It also shows that every change is an event, see watchAudit.
 func TestOpenAPI(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.New(t)
 	node := c.AddCell("a", "--router", "--allow-path", "/srv")

@@ -18,9 +18,11 @@ import (
 
 	"lattice/app"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 func TestHTTPS(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.New(t)
 	a := c.AddCell("a", "--router")
@@ -51,6 +53,7 @@ func TestHTTPS(t *testing.T) {
 }
 
 func TestTCPRoute(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.New(t)
 	c.AddCell("a")
@@ -75,6 +78,7 @@ func TestTCPRoute(t *testing.T) {
 }
 
 func TestSSH(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.New(t)
 	c.AddCell("a")
@@ -148,6 +152,7 @@ func testTaskCallback(t *testing.T) {
 // TestRouterPort checks that apps can ask for a port that the router uses itself: then the first
 // one gets the requests for the machine's address, and the next one when that is gone.
 func TestRouterPort(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.New(t)
 	c.AddCell("a")
@@ -190,6 +195,7 @@ func TestRouterPort(t *testing.T) {
 // TestPortInUse checks that an app isn't created if another program has the port of its route, on
 // the machine of any router.
 func TestPortInUse(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.New(t)
 	a := c.AddCell("a", "--router")

@@ -16,6 +16,7 @@ import (
 	"lattice/app"
 	"lattice/test/clustertest"
 	"lattice/test/gittest"
+	"lattice/test/tier"
 )
 
 func setPreviews(t *testing.T, c *clustertest.Cluster, s app.PreviewSettings) {
@@ -67,6 +68,7 @@ func expectPreviewGone(t *testing.T, c *clustertest.Cluster, name string) {
 }
 
 func TestPreviewsOfAFollowedRepository(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.NewWithCell(t)
 	ctx := t.Context()
@@ -130,6 +132,7 @@ func TestPreviewsOfAFollowedRepository(t *testing.T) {
 }
 
 func TestPreviewsOfPushedBranches(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.NewWithCell(t)
 	must(0, c.PushImage("cluster/shop/test", c.Ready.Token))(t)
@@ -173,6 +176,7 @@ func TestPreviewsOfPushedBranches(t *testing.T) {
 }
 
 func TestPreviewsFromCI(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.NewWithCell(t)
 	ctx := t.Context()
@@ -224,11 +228,14 @@ func TestPreviewsFromCI(t *testing.T) {
 	}
 }
 
-// TestGiteaPreview gets the preview of a branch through a real Gitea's webhooks. Run it with 'make test-gitea'.
+// TestGiteaPreview gets the preview of a branch through a real Gitea's webhooks.
+//
+//test:norace because other tests cover the same code with it
 func TestGiteaPreview(t *testing.T) {
+	tier.Long(t, "deploys")
 	program := os.Getenv("LATTICE_TEST_GITEA")
 	if program == "" {
-		t.Skip("'make test-gitea' runs it")
+		t.Skip("there is no Gitea: 'make test-long' installs it if you have micromamba")
 	}
 
 	c := clustertest.NewWithCell(t)

@@ -21,6 +21,7 @@ import (
 	"lattice/api/client"
 	"lattice/app"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 // A pusher is a user with a Git repository, the real git and OpenSSH.
@@ -117,6 +118,7 @@ func closeGate(c *clustertest.Cluster) (reached, open func()) {
 }
 
 func TestGitPush(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.NewWithCell(t)
 	if err := c.PushImage("cluster/shop/test", c.Ready.Token); err != nil {
@@ -207,6 +209,7 @@ func TestGitPush(t *testing.T) {
 }
 
 func TestGitPushAfterAFailover(t *testing.T) {
+	tier.Long(t, "brains")
 	t.Parallel()
 	c := clustertest.NewThree(t)
 	if err := errors.Join(c.PushImage("cluster/shop/test", c.Ready.Token), c.PushImage("cluster/bank/builder", c.Ready.Token)); err != nil {

@@ -23,6 +23,7 @@ import (
 	"lattice/app"
 	"lattice/apply"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 const rehearsedFile = `
@@ -192,6 +193,7 @@ func testRehearsalsOfImages(t *testing.T) {
 }
 
 func TestRehearsalsOnTheBrain(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.NewWithCell(t)
 	ctx := t.Context()

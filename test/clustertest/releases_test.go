@@ -16,6 +16,7 @@ import (
 	"lattice/apply"
 	"lattice/test/clustertest"
 	"lattice/test/gittest"
+	"lattice/test/tier"
 )
 
 // A releasing deploys versions of the project shop with a local engine.
@@ -45,6 +46,7 @@ services:
 
 const extraService = "extra: {image: cluster/shop/web, expose: [8080]}"
 
+//test:race
 func TestReleases(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]func(*releasing){
@@ -304,6 +306,7 @@ func releaseOutlastsRevisions(r *releasing) {
 }
 
 func TestRollbackHoldsUntilItsSourceChanges(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.NewWithCell(t)
 	ctx := t.Context()

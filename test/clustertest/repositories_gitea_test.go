@@ -18,6 +18,7 @@ import (
 	"lattice/app"
 	"lattice/test/clustertest"
 	"lattice/test/porttest"
+	"lattice/test/tier"
 )
 
 // A gitea is a real Gitea with the user ann.
@@ -107,11 +108,14 @@ func (g *gitea) call(method, path, body string) (answer giteaAnswer) {
 	return answer
 }
 
-// TestGitea follows a private repository by token and by deploy key, and gets its webhooks. Run it with 'make test-gitea'.
+// TestGitea follows a private repository by token and by deploy key, and gets its webhooks.
+//
+//test:norace because other tests cover the same code with it
 func TestGitea(t *testing.T) {
+	tier.Long(t, "deploys")
 	program := os.Getenv("LATTICE_TEST_GITEA")
 	if program == "" {
-		t.Skip("'make test-gitea' runs it")
+		t.Skip("there is no Gitea: 'make test-long' installs it if you have micromamba")
 	}
 
 	c := clustertest.NewWithCell(t)

@@ -14,6 +14,7 @@ import (
 	"lattice/app"
 	"lattice/test/clustertest"
 	"lattice/test/gittest"
+	"lattice/test/tier"
 )
 
 // shopFile returns a Compose file whose service web has a version.
@@ -71,6 +72,7 @@ func sendWebhook(t *testing.T, router, secret string) int {
 }
 
 func TestRepositoryIsFollowed(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.New(t)
 	ctx := t.Context()
@@ -143,6 +145,7 @@ func TestRepositoryIsFollowed(t *testing.T) {
 }
 
 func TestRepositoryHasItsUsersRights(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.NewWithCell(t)
 	ctx := t.Context()
@@ -210,6 +213,7 @@ func TestRepositoryHasItsUsersRights(t *testing.T) {
 }
 
 func TestRepositoryDeployOutlastsTheLeader(t *testing.T) {
+	tier.Long(t, "brains")
 	t.Parallel()
 	c := clustertest.New(t)
 	ctx := t.Context()

@@ -10,6 +10,7 @@ import (
 	"lattice/app"
 	"lattice/test/acmetest"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 func changeSettings(t *testing.T, c *clustertest.Cluster, changes api.Settings) {
@@ -58,6 +59,7 @@ func testDomainChanges(t *testing.T) {
 }
 
 func TestACMEIsTurnedOnWhileTheClusterRuns(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	knot := acmetest.StartNameServer(t, "example.com", map[string]string{"example.com": ""})
 	closed := clustertest.Port(t)

@@ -17,9 +17,10 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/cells/volumes/btrfs"
 	"lattice/test/clustertest"
 	"lattice/test/fakehost"
+	"lattice/test/needs"
+	"lattice/test/tier"
 )
 
 // A simulation gives a cluster random orders and faults in virtual time. After each round it repairs all machines and waits
@@ -38,6 +39,7 @@ var (
 	simulateSummary = flag.String("simulate.summary", "", "the file that gets the result, as JSON")
 )
 
+//test:race
 func TestSimulation(t *testing.T) {
 	t.Parallel()
 	for seed := uint64(1); seed <= fixedSeeds; seed++ {
@@ -61,6 +63,7 @@ type summary struct {
 
 // TestSimulationWithNewSeeds is 'make simulate'.
 func TestSimulationWithNewSeeds(t *testing.T) {
+	tier.Manual(t, "make simulate")
 	if *simulateSummary == "" {
 		t.Skip("run it with make simulate")
 	}
@@ -143,7 +146,7 @@ func newSimulation(t *testing.T, seed uint64) *simulation {
 	}
 	t.Cleanup(s.witness.leave)
 
-	s.hasImages = seed%2 == 0 && btrfs.Check() == nil // images cost more time than all the rest
+	s.hasImages = seed%2 == 0 && needs.HasBtrfs() // images cost more time than all the rest
 	s.workloads = simulatedApps(s.hasImages)
 	for _, a := range s.workloads {
 		s.accepted[a.Name] = must(s.CreateApp(t.Context(), a))(t)

@@ -12,8 +12,9 @@ import (
 
 	"lattice/api"
 	"lattice/app"
-	"lattice/cells/volumes/btrfs"
 	"lattice/test/clustertest"
+	"lattice/test/needs"
+	"lattice/test/tier"
 )
 
 // notebook serves the file in each of its volumes, and /write/TEXT replaces them. Before that, it writes $CONVERT to them and
@@ -290,13 +291,12 @@ func testAFailedUpdateWithoutSnapshotsSaysSo(t *testing.T) {
 }
 
 func TestAnUpdateThatTurnsSnapshotsOnGetsOne(t *testing.T) {
+	tier.Integration(t)
 	clustertest.Virtual(t, testAnUpdateThatTurnsSnapshotsOnGetsOne)
 }
 
 func testAnUpdateThatTurnsSnapshotsOnGetsOne(t *testing.T) {
-	if err := btrfs.Check(); err != nil {
-		t.Skip(err)
-	}
+	needs.Btrfs(t)
 
 	c := clustertest.NewWithCell(t)
 	c.Program("notebook", notebook)

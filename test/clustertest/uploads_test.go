@@ -12,8 +12,9 @@ import (
 
 	"lattice/api"
 	"lattice/app"
-	"lattice/cells/volumes/btrfs"
 	"lattice/test/clustertest"
+	"lattice/test/needs"
+	"lattice/test/tier"
 )
 
 // tarOf returns a function that writes a tar stream. files are names and contents in turns.
@@ -51,6 +52,7 @@ func halfOf(write func(io.Writer) error, err error) func(io.Writer) error {
 }
 
 func TestUploadedDeploys(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.NewWithCell(t)
 	ctx := t.Context()
@@ -139,12 +141,13 @@ func testVolumeImports(t *testing.T) {
 	}
 }
 
-func TestImportsKeepTheSizeLimit(t *testing.T) { clustertest.Virtual(t, testImportsKeepTheSizeLimit) }
+func TestImportsKeepTheSizeLimit(t *testing.T) {
+	tier.Integration(t)
+	clustertest.Virtual(t, testImportsKeepTheSizeLimit)
+}
 
 func testImportsKeepTheSizeLimit(t *testing.T) {
-	if err := btrfs.Check(); err != nil {
-		t.Skip(err)
-	}
+	needs.Btrfs(t)
 
 	c := clustertest.New(t)
 	ctx := t.Context()

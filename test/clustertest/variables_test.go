@@ -13,6 +13,7 @@ import (
 	"lattice/app"
 	"lattice/apply"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 // upAndDelete deploys files as 'compose up' does, and then deletes them.
@@ -30,6 +31,7 @@ func upAndDelete(t *testing.T, c *client.Client, files map[string]string) {
 }
 
 func TestVariablesMakeReleases(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.New(t)
 	ctx := t.Context()
@@ -96,6 +98,7 @@ secrets: {key: {file: key}}`})
 }
 
 func TestEditorsVariablesInAnAdminsDeploy(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.New(t)
 	c.AddCell("a")

@@ -10,6 +10,7 @@ import (
 	"lattice/app"
 	"lattice/apply"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 const versionedFile = `name: shop
@@ -26,6 +27,7 @@ services:
 `
 
 func TestVariablesChangeNothingElse(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := clustertest.NewWithCell(t)
 	ctx := t.Context()

@@ -11,6 +11,7 @@ import (
 	"lattice/app"
 	"lattice/internal/diskspace/disktest"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 // newDiskDrill returns a drill whose protected volume is on a cell with a disk of its own.
@@ -28,7 +29,10 @@ func newDiskDrill(t *testing.T, autoFailover bool) (*drill, app.VolumeStatus, *c
 	return d, d.awaitProtection(), n
 }
 
-func TestDeadDiskFailsOver(t *testing.T) { clustertest.Virtual(t, testDeadDiskFailsOver) }
+func TestDeadDiskFailsOver(t *testing.T) {
+	tier.Integration(t)
+	clustertest.Virtual(t, testDeadDiskFailsOver)
+}
 
 func testDeadDiskFailsOver(t *testing.T) {
 	d, _, n := newDiskDrill(t, true)
@@ -44,7 +48,10 @@ func testDeadDiskFailsOver(t *testing.T) {
 	d.awaitWrites()
 }
 
-func TestFullDiskLosesNothing(t *testing.T) { clustertest.Virtual(t, testFullDiskLosesNothing) }
+func TestFullDiskLosesNothing(t *testing.T) {
+	tier.Integration(t)
+	clustertest.Virtual(t, testFullDiskLosesNothing)
+}
 
 func testFullDiskLosesNothing(t *testing.T) {
 	d, _, n := newDiskDrill(t, true)
@@ -57,6 +64,7 @@ func testFullDiskLosesNothing(t *testing.T) {
 
 // Whoever fills the disk also takes the reserves, so no move works.
 func TestOtherTenantsCauseNoFailover(t *testing.T) {
+	tier.Integration(t)
 	clustertest.Virtual(t, testOtherTenantsCauseNoFailover)
 }
 

@@ -11,9 +11,10 @@ import (
 
 	"lattice/api"
 	"lattice/app"
-	"lattice/cells/volumes/btrfs"
 	"lattice/internal/backoff"
 	"lattice/test/clustertest"
+	"lattice/test/needs"
+	"lattice/test/tier"
 )
 
 // A drill causes faults at chosen moments, under the checks of TestVolumeSoak. Its app, single, has one volume with one copy.
@@ -24,9 +25,7 @@ type drill struct {
 
 // newDrill adds cells and the app to a cluster.
 func newDrill(t *testing.T, c *clustertest.Cluster, autoFailover bool, cells ...string) *drill {
-	if err := btrfs.Check(); err != nil {
-		t.Skip(err)
-	}
+	needs.Btrfs(t)
 
 	d := &drill{soak: &soak{Cluster: c, t: t, ledger: newLedger(t), counts: map[string]int{}}}
 	c.Program("writer", func(p *clustertest.Process) int {
@@ -157,6 +156,7 @@ func (d *drill) move(v app.VolumeStatus) <-chan error {
 
 // The leader loses its power in the middle of a move, of a backup and of a failover. They share a cluster, which takes long to start.
 func TestVolumesOutlastTheLeader(t *testing.T) {
+	tier.Manual(t, "make volume-soak")
 	if os.Getenv("VOLUME_FAULTS") == "" {
 		t.Skip("run it with make volume-soak") // with etcd, it waits for leases in real time
 	}
@@ -218,7 +218,10 @@ func TestVolumesOutlastTheLeader(t *testing.T) {
 }
 
 // The volume's cell can't reach its witnesses, although they and the brain reach it.
-func TestOneWayPartitions(t *testing.T) { clustertest.Virtual(t, testOneWayPartitions) }
+func TestOneWayPartitions(t *testing.T) {
+	tier.Integration(t)
+	clustertest.Virtual(t, testOneWayPartitions)
+}
 
 func testOneWayPartitions(t *testing.T) {
 	d := newDrill(t, clustertest.New(t), true, "a", "b", "c")
@@ -243,6 +246,7 @@ func testOneWayPartitions(t *testing.T) {
 // A witness is replaced, but doesn't hear of that, and the volume's cell is cut off before it has confirmed the change. So for all
 // that the brain knows, it still gets leases.
 func TestFailoverWaitsForAFormerWitness(t *testing.T) {
+	tier.Integration(t)
 	clustertest.Virtual(t, testFailoverWaitsForAFormerWitness)
 }
 

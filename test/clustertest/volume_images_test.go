@@ -10,20 +10,20 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/cells/volumes/btrfs"
 	"lattice/test/clustertest"
+	"lattice/test/needs"
+	"lattice/test/tier"
 )
 
 // A volume is converted in both directions under apps that write all the time: nothing that they wrote is lost, no restart
 // counts as a crash, and a task is left to finish.
 func TestConversionRestartsAppsButWaitsForTasks(t *testing.T) {
+	tier.Integration(t)
 	clustertest.Virtual(t, testConversionRestartsAppsButWaitsForTasks)
 }
 
 func testConversionRestartsAppsButWaitsForTasks(t *testing.T) {
-	if err := btrfs.Check(); err != nil {
-		t.Skip(err)
-	}
+	needs.Btrfs(t)
 
 	c := clustertest.New(t)
 	cell := c.AddCell("a")

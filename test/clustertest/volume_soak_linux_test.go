@@ -21,6 +21,7 @@ import (
 	"lattice/cells/volumes"
 	"lattice/internal/diskspace/disktest"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 const (
@@ -34,6 +35,7 @@ const (
 // The brain, the cells, btrfs and the disks are real; the containers
 // and the firewall that enforces leases are clustertest's.
 func TestVolumeSoak(t *testing.T) {
+	tier.Manual(t, "make volume-soak")
 	faults, _ := strconv.Atoi(os.Getenv("VOLUME_FAULTS"))
 	if faults == 0 {
 		t.Skip("run it with make volume-soak")

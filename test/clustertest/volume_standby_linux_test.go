@@ -8,6 +8,7 @@ import (
 
 	"lattice/app"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 // outage switches all cells off for longer than a copy may be behind, and then starts all but one.
@@ -23,7 +24,10 @@ func (d *drill) outage(lost string) {
 	}
 }
 
-func TestFailoverAfterAnOutage(t *testing.T) { clustertest.Virtual(t, testFailoverAfterAnOutage) }
+func TestFailoverAfterAnOutage(t *testing.T) {
+	tier.Integration(t)
+	clustertest.Virtual(t, testFailoverAfterAnOutage)
+}
 
 func testFailoverAfterAnOutage(t *testing.T) {
 	d := newDrill(t, clustertest.New(t), true, "a", "b", "c")
@@ -46,6 +50,7 @@ func testFailoverAfterAnOutage(t *testing.T) {
 }
 
 func TestUnreachableCopyIsReplaced(t *testing.T) {
+	tier.Integration(t)
 	clustertest.Virtual(t, testUnreachableCopyIsReplaced)
 }
 
@@ -59,6 +64,7 @@ func testUnreachableCopyIsReplaced(t *testing.T) {
 }
 
 func TestFailoverEndsWhereTheAppFits(t *testing.T) {
+	tier.Integration(t)
 	clustertest.Virtual(t, testFailoverEndsWhereTheAppFits)
 }
 

@@ -47,7 +47,11 @@ func findVolume(t *testing.T, c *clustertest.Cluster, name string) app.VolumeSta
 
 // A volume moves with its instance, and a backup can be restored over it, on another cell, or as another
 // volume. What fails changes nothing.
-func TestVolumeTransfers(t *testing.T) { clustertest.Virtual(t, testVolumeTransfers) }
+//
+//test:race
+func TestVolumeTransfers(t *testing.T) {
+	clustertest.Virtual(t, testVolumeTransfers)
+}
 
 func testVolumeTransfers(t *testing.T) {
 	c := clustertest.New(t)

@@ -11,7 +11,7 @@ on-site = site=$$(mktemp -d -t lattice-site-XXXXXX) && trap 'test/conformance/si
 
 .PHONY: docker
 docker:
-	@$(call apt,$(SITE_PACKAGES))
+	@tool/apt-install $(SITE_PACKAGES)
 	@test/conformance/install-docker $(DOCKER)
 
 SCENARIOS ?= *
@@ -25,7 +25,7 @@ conformance-programs: export LAYER = $(PROGRAMS)/layer.tar
 conformance-programs: export LIMIT = 900
 conformance-programs: export PATIENCE = 180
 conformance-programs: docker build ## use WordPress, Gitea and Flask with Docker Compose, and then with ltc compose
-	@$(call apt,debootstrap)
+	@tool/apt-install debootstrap
 	@$(MAKE) --silent $(MACHINE)
 	@test/conformance/install-programs $(PROGRAMS) $(MACHINE)/tree
 	@echo "=== Docker Compose"

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 // countTwice writes each number to the journal first, and then to the data.
@@ -17,6 +18,7 @@ const countTwice = `trap 'exit 0' TERM; while :; do i=$((i + 1)); echo $i >>/jou
 
 // A backup shows an app's volume and mounted directory at one moment, and gives up rather than pause the app for too long.
 func TestBackupPausesBriefly(t *testing.T) {
+	tier.Long(t, "data")
 	t.Parallel()
 	dir, backups := filepath.Join(t.TempDir(), "shop"), t.TempDir() // before the lab, so that they are removed after the app has stopped
 	l := newLab(t, "brain")

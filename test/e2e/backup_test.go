@@ -6,11 +6,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"lattice/test/tier"
 )
 
 // TestRestoredBrainGoesOn backs a running brain up, loses it, and restores it:
 // cells and clients go on with it, and what is newer than the backup isn't lost.
 func TestRestoredBrainGoesOn(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	l, brain, _ := cluster(t, "c1")
 	brain.ltc("create", "hello", "lattice/hello", "-i", "2", "-e", "COLOUR=blue")

@@ -6,10 +6,13 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"lattice/test/tier"
 )
 
 // A container has the same rights on each cell: none of its machine's, at any address and whatever ports were chosen.
 func TestContainersAreNotTheirMachines(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	l := newLab(t, "brain", "c1")
 	h, c1 := l.host("brain"), l.host("c1")
@@ -58,6 +61,7 @@ func TestContainersAreNotTheirMachines(t *testing.T) {
 }
 
 func TestComposeNetworksSeparate(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	l := newLab(t, "one")
 	h := l.host("one")

@@ -13,11 +13,13 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/node/config"
+	"lattice/test/tier"
 )
 
 // TestClientsFollowTheLeader has ltc, its streams, a cell, OpenSSH and a browser use three brains while one and then
 // two of them are cut off. They were only ever told the first one's address.
 func TestClientsFollowTheLeader(t *testing.T) {
+	tier.Long(t, "brains")
 	l, first, procs := cluster(t, "cell")
 	cell, user := l.host("cell"), l.addHost("user", "10.99.0.9")
 	second := l.addHost("second", "10.99.0.3")

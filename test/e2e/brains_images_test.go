@@ -8,10 +8,12 @@ import (
 	"testing"
 
 	"lattice/node/config"
+	"lattice/test/tier"
 )
 
 // No cell has ever had the image or the config file, and the brain that received them is gone.
 func TestPushOutlivesTheLeader(t *testing.T) {
+	tier.Long(t, "brains")
 	t.Parallel()
 	l := newLab(t, "m1", "m2", "m3", "c1")
 	first := l.host("m1")

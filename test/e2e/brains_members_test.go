@@ -5,11 +5,14 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"lattice/test/tier"
 )
 
 // TestInstalledBrainsComeAndGo has systemd and firewalls take part: a cell is promoted and removed again, and a brain
 // without a cell is recovered, with new keys.
 func TestInstalledBrainsComeAndGo(t *testing.T) {
+	tier.Long(t, "machines")
 	t.Parallel()
 	lab := newLab(t, "m1", "m2", "m3")
 	var m [3]*machine

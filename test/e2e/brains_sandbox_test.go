@@ -4,10 +4,13 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"lattice/test/tier"
 )
 
 // A brain without a cell has the strictest unit, and the bundled etcd has to run in it, as do git and the deploy engine.
 func TestEtcdRunsInTheSandbox(t *testing.T) {
+	tier.Long(t, "machines")
 	t.Parallel()
 	lab := newLab(t, "m1", "m2")
 	first, second := lab.host("m1").boot(), lab.host("m2").boot()

@@ -41,7 +41,7 @@ func newBrowser(h *host, url string) *browser {
 
 	path, err := exec.LookPath("chromium")
 	if err != nil {
-		t.Fatal("there is no chromium: run `make test-deps`")
+		t.Fatal("there is no chromium: run `make test-integration-deps`")
 	}
 
 	dir, err := os.MkdirTemp("", "lattice-browser-")

@@ -15,6 +15,7 @@ import (
 
 	"lattice/app"
 	testlab "lattice/test/lab"
+	"lattice/test/tier"
 )
 
 // lifecycle is the directory of the programs of Cloud Native Buildpacks; `make
@@ -97,7 +98,7 @@ func builderFiles(t *testing.T, build string) []imageFile {
 	program := func(name string) string {
 		b, err := os.ReadFile(filepath.Join(lifecycle, name))
 		if err != nil {
-			t.Fatalf("%v: run `make test-deps` first", err)
+			t.Fatalf("%v: run `make test-integration-deps` first", err)
 		}
 		return string(b)
 	}
@@ -118,6 +119,7 @@ func builderFiles(t *testing.T, build string) []imageFile {
 // TestBuildpacks builds with the real lifecycle and a small buildpack, and does
 // with the image what Lattice did with droplets.
 func TestBuildpacks(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	h := newLab(t, "one").host("one")
 	h.up()

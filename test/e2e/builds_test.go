@@ -21,6 +21,7 @@ import (
 
 	"lattice/app"
 	testlab "lattice/test/lab"
+	"lattice/test/tier"
 )
 
 // bring puts an image into the cluster's registry.
@@ -190,6 +191,7 @@ func (h *host) buildFails(args ...string) string {
 // TestDockerfiles builds on one machine without internet: a multi-stage Go
 // program, what goes wrong, and what is left behind.
 func TestDockerfiles(t *testing.T) {
+	tier.Long(t, "deploys")
 	t.Parallel()
 	h := newLab(t, "one").host("one")
 	h.up()

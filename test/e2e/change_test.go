@@ -7,11 +7,13 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 // TestChangeUnderLoad changes an app in every way while requests come all the
 // time: none may fail.
 func TestChangeUnderLoad(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	_, brain, _ := cluster(t, "c1", "c2")
 	brain.ltc("create", "hello", "lattice/hello", "-i", "3", "-e", "COLOUR=blue")
@@ -44,6 +46,7 @@ func TestChangeUnderLoad(t *testing.T) {
 
 // TestUpdateThatFailsComesBack rolls out what can't start.
 func TestUpdateThatFailsComesBack(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	h := newLab(t, "one").host("one")
 	h.up()
@@ -71,6 +74,7 @@ func TestUpdateThatFailsComesBack(t *testing.T) {
 
 // TestCanary updates one instance, looks, and goes on.
 func TestCanary(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	h := newLab(t, "one").host("one")
 	h.up()

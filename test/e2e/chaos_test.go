@@ -15,6 +15,7 @@ import (
 
 	"lattice/app"
 	"lattice/node/config"
+	"lattice/test/tier"
 )
 
 // chaos is a random run against one or three brains, and three cells.
@@ -65,6 +66,7 @@ const soonestDeath = 2 * time.Second
 // touched. CHAOS_BRAINS is 3 (default) or 1. CHAOS_SEED repeats a run;
 // CHAOS_OUT is a file for the JSON result. With CHAOS_QUIET, lasting faults follow, and that many minutes without any.
 func TestChaos(t *testing.T) {
+	tier.Long(t, "faults")
 	minutes, err := strconv.ParseFloat(envOr("CHAOS_MINUTES", "0.4"), 64)
 	if err != nil {
 		t.Fatal(err)

@@ -10,11 +10,13 @@ import (
 
 	"lattice/app"
 	"lattice/diagnose/explain"
+	"lattice/test/tier"
 )
 
 // TestHealthchecks runs images with a HEALTHCHECK: one that soon passes although it has an interval of an
 // hour, one without a shell, and one whose program isn't there, which must not take the app down.
 func TestHealthchecks(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	h := newLab(t, "one").host("one")
 	h.up()

@@ -22,6 +22,8 @@ import (
 	"github.com/cloudfoundry/go-cfclient/v3/resource"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
+
+	"lattice/test/tier"
 )
 
 // vcapBuildScript is a buildpack that adds a variable, a profile script, and a process that needs no shell.
@@ -48,6 +50,7 @@ sleep 1d & wait
 
 // TestCloudFoundryEnvironment pushes through the real lifecycle, with a builder whose users differ as Paketo's do.
 func TestCloudFoundryEnvironment(t *testing.T) {
+	tier.Long(t, "deploys")
 	t.Parallel()
 	l := newLab(t, "one")
 	ctx := t.Context()

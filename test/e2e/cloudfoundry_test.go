@@ -18,11 +18,14 @@ import (
 	cfclient "github.com/cloudfoundry/go-cfclient/v3/client"
 	cfconfig "github.com/cloudfoundry/go-cfclient/v3/config"
 	"github.com/cloudfoundry/go-cfclient/v3/resource"
+
+	"lattice/test/tier"
 )
 
 // TestCloudFoundryPush pushes files and then a droplet to an app with a service, whose password must
 // not reach a disk.
 func TestCloudFoundryPush(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	l := newLab(t, "one")
 	ctx := t.Context()

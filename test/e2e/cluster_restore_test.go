@@ -13,6 +13,7 @@ import (
 
 	"lattice/app"
 	"lattice/test/s3test"
+	"lattice/test/tier"
 )
 
 // setPassphrase makes backups of volumes possible, and returns the file with their passphrase.
@@ -39,6 +40,7 @@ func (h *host) serveS3() string {
 
 // TestFireDrill follows docs/tutorials/fire-drill.md: three machines are lost, and one with another name and address replaces them.
 func TestFireDrill(t *testing.T) {
+	tier.Long(t, "data")
 	t.Parallel()
 	const page = "tutorials/fire-drill.md"
 	l := newLab(t, "lab-1", "lab-2", "lab-3", "spare", "offsite")
@@ -113,6 +115,7 @@ func TestFireDrill(t *testing.T) {
 
 // TestRestoreAsAService restores a cluster on a machine that has the name of the lost one.
 func TestRestoreAsAService(t *testing.T) {
+	tier.Long(t, "machines")
 	t.Parallel()
 	m := newLab(t, "m1").host("m1").boot()
 	saveImage(t, filepath.Join(m.root, "root/box.tar"), "box:1", boxImage(t))

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 // cluster starts a brain on the first host and a cell on each other one.
@@ -42,6 +43,7 @@ func perCell(st app.Status) map[string]int {
 }
 
 func TestKilledCellIsReplaced(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	l, brain, procs := cluster(t, "c1", "c2")
 	if out := brain.ltc("cells"); !strings.Contains(out, "c1") || !strings.Contains(out, "c2") {

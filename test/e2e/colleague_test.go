@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"lattice/test/tier"
 )
 
 // script runs a shell script on a host, and returns all that it printed.
@@ -32,6 +34,7 @@ func expectText(t *testing.T, got string, want ...string) {
 
 // TestAColleagueDeploysADirectory begins with nothing but an invitation.
 func TestAColleagueDeploysADirectory(t *testing.T) {
+	tier.Long(t, "deploys")
 	t.Parallel()
 	l := newLab(t, "brain", "laptop")
 	brain, laptop := l.host("brain"), l.host("laptop")
@@ -79,6 +82,7 @@ func TestAColleagueDeploysADirectory(t *testing.T) {
 
 // TestUpOnARunningMachine repeats `lattice up`, which must not ignore an option in silence, nor refuse one that is in force.
 func TestUpOnARunningMachine(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	h := newLab(t, "one").host("one")
 	h.up("--config", filepath.Join(h.folder("config", map[string]string{"lattice.yaml": "max-starts: 7\n"}), "lattice.yaml"))

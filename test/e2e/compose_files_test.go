@@ -17,6 +17,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 
 	testlab "lattice/test/lab"
+	"lattice/test/tier"
 )
 
 // A standIn is an image of the program in testdata/standin, with the configuration of the image that it
@@ -352,6 +353,7 @@ var composeCases = []composeCase{
 // TestComposeFiles deploys Compose files of many kinds as they are, on two cells, and checks
 // that each does what it's for.
 func TestComposeFiles(t *testing.T) {
+	tier.Long(t, "compose")
 	t.Parallel()
 	l := newLab(t, "brain", "c1")
 	h, c1 := l.host("brain"), l.host("c1")

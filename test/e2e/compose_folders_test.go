@@ -11,12 +11,14 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 // A Compose project with files beside it runs on two cells: a web server with a config file and a
 // read-only directory, and an app that keeps its data in a directory. What changes here gets there, but
 // never over what the app has written.
 func TestFilesBesideComposeFile(t *testing.T) {
+	tier.Long(t, "compose")
 	t.Parallel()
 	l := newLab(t, "brain", "c1")
 	h, c1 := l.host("brain"), l.host("c1")
@@ -115,6 +117,7 @@ services:
 
 // Mounting a project's directory gives no container, editor or local user more than they had.
 func TestMountedDirectories(t *testing.T) {
+	tier.Long(t, "compose")
 	t.Parallel()
 	l := newLab(t, "brain", "laptop")
 	h := l.host("brain")

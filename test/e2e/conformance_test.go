@@ -15,6 +15,7 @@ import (
 	"time"
 
 	testlab "lattice/test/lab"
+	"lattice/test/tier"
 )
 
 // conformance has the scripts that `make conformance` runs against Docker Compose. Its README.md describes them.
@@ -53,15 +54,18 @@ func readScenarios(t *testing.T) []scenario {
 }
 
 func TestQuickComposeScenarios(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	runScenarios(t, 1, 2, func(s scenario) bool { return s.is("quick") })
 }
 
 func TestComposeScenariosOnOneCell(t *testing.T) {
+	tier.Long(t, "compose")
 	runScenarios(t, 1, 6, func(s scenario) bool { return !s.is("two-cells") })
 }
 
 func TestComposeScenariosOnTwoCells(t *testing.T) {
+	tier.Long(t, "compose")
 	runScenarios(t, 2, 6, func(s scenario) bool { return s.is("two-cells") })
 }
 

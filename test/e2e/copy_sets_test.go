@@ -10,10 +10,12 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 // A copy has both volumes of a busy app from one moment, and is updated without a brain.
 func TestCopiesShowOneMoment(t *testing.T) {
+	tier.Long(t, "data")
 	t.Parallel()
 	l := newLab(t, "brain", "c1", "c2")
 	h := l.host("brain")

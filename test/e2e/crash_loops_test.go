@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 // createWithoutLayers creates an app without instances whose image is known, but
@@ -40,6 +41,7 @@ func (h *host) createWithoutLayers(name string) {
 // TestAppsThatNeverStartBackOff checks that what fails to start says why and is
 // tried less and less often.
 func TestAppsThatNeverStartBackOff(t *testing.T) {
+	tier.Long(t, "apps")
 	t.Parallel()
 	h := newLab(t, "one").host("one")
 	h.up()
@@ -98,6 +100,7 @@ func TestAppsThatNeverStartBackOff(t *testing.T) {
 // TestThousandCrashLoops starts a thousand instances that can't run, and checks
 // that the node answers all the while and that they don't fill its disk.
 func TestThousandCrashLoops(t *testing.T) {
+	tier.Long(t, "apps")
 	h := newLab(t, "one").host("one")
 	h.up("--max-containers", "1100", "--memory-mb", "200000")
 	h.ltc("create", "good", "lattice/hello", "-m", "16")

@@ -10,11 +10,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"lattice/test/tier"
 )
 
 // TestDamagedFiles damages the files of a brain and a cell in three ways. Lattice must start all the same, or say what to
 // do, and that must help.
 func TestDamagedFiles(t *testing.T) {
+	tier.Long(t, "faults")
 	t.Parallel()
 	h := newLab(t, "one").host("one")
 	image := boxImage(t)

@@ -11,10 +11,12 @@ import (
 	"lattice/app"
 	"lattice/app/appdiff"
 	testlab "lattice/test/lab"
+	"lattice/test/tier"
 )
 
 // TestDashboardApps changes settings, domains and a database in a browser, as an editor of one project where that role is enough.
 func TestDashboardApps(t *testing.T) {
+	tier.Long(t, "dashboard")
 	t.Parallel()
 	l := newLab(t, "brain", "browser")
 	brain := l.host("brain")

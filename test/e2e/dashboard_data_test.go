@@ -10,6 +10,7 @@ import (
 
 	"lattice/app"
 	"lattice/test/s3test"
+	"lattice/test/tier"
 )
 
 const notesFile = `services:
@@ -33,6 +34,7 @@ type dataTour struct {
 // TestDashboardData protects, restores and forks a project in a browser. After an admin has set up backups, an editor who is
 // limited to the project does the rest.
 func TestDashboardData(t *testing.T) {
+	tier.Long(t, "dashboard")
 	t.Parallel()
 	location := t.TempDir() // before the lab, so that it's removed after the brain has stopped
 	l := newLab(t, "brain", "browser", "other")

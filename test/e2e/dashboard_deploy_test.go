@@ -12,10 +12,12 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 // TestDashboardDeploys takes a project from a template through edits and a rollback to its removal, as an editor who is limited to it.
 func TestDashboardDeploys(t *testing.T) {
+	tier.Long(t, "dashboard")
 	t.Parallel()
 	l := newLab(t, "brain", "browser", "git")
 	brain := l.host("brain")

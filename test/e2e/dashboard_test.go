@@ -13,16 +13,19 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 // TestDashboard is what somebody does in a browser, on a real cluster.
 func TestDashboard(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	useDashboard(t, func(*browser) {})
 }
 
 // TestDashboardIsAccessible also checks every page with axe, which takes longer than all the rest.
 func TestDashboardIsAccessible(t *testing.T) {
+	tier.Long(t, "dashboard")
 	t.Parallel()
 	useDashboard(t, (*browser).accessible)
 }

@@ -20,11 +20,13 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 // TestDashboardSaysWhy has an admin add a receiver and invite an editor, who finds out what is wrong in her project. Then the
 // admin adds a machine.
 func TestDashboardSaysWhy(t *testing.T) {
+	tier.Long(t, "dashboard")
 	t.Parallel()
 	l := newLab(t, "brain", "browser", "second")
 	brain := l.host("brain")

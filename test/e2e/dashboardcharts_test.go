@@ -11,10 +11,12 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 // TestDashboardLooksAfter has what somebody does who finds that something is wrong: charts, alerts, and restoring data.
 func TestDashboardLooksAfter(t *testing.T) {
+	tier.Long(t, "dashboard")
 	t.Parallel()
 	backups := t.TempDir() // before the lab, so that it's removed after the brain has stopped
 	l := newLab(t, "brain")

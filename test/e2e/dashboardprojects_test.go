@@ -14,10 +14,12 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 // TestDashboardProjects deploys and looks after a project in a browser, as an editor who is limited to it.
 func TestDashboardProjects(t *testing.T) {
+	tier.Long(t, "dashboard")
 	t.Parallel()
 	l := newLab(t, "brain", "browser", "git")
 	brain := l.host("brain")

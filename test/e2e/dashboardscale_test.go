@@ -14,6 +14,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/test/tier"
 	"lattice/web"
 )
 
@@ -28,6 +29,7 @@ const (
 // limits are for a loaded machine without a graphics card; docs/benchmarks.md has
 // what was measured on an idle one.
 func TestDashboardOfManyCells(t *testing.T) {
+	tier.Long(t, "dashboard")
 	b := newLab(t, "browser").host("browser").browse(crowd())
 	began := time.Now()
 	b.open("/cluster")
@@ -71,6 +73,7 @@ func TestDashboardOfManyCells(t *testing.T) {
 // A module of the page that does not come, or comes too late, is asked for again;
 // a brain that stays away is told of.
 func TestDashboardThatCameInPart(t *testing.T) {
+	tier.Long(t, "dashboard")
 	t.Parallel()
 	var broken atomic.Int32
 	all := crowd()

@@ -12,6 +12,7 @@ import (
 
 	"lattice/app"
 	testlab "lattice/test/lab"
+	"lattice/test/tier"
 )
 
 // An engine says how a test talks to a kind of database. Commands go to its client's standard input.
@@ -136,6 +137,7 @@ func (h *host) pushDatabase(server, image string) {
 
 // TestDatabases takes each engine through its life, on real servers in stand-ins for the official images.
 func TestDatabases(t *testing.T) {
+	tier.Long(t, "data")
 	t.Parallel()
 	l := newLab(t, "a")
 	a := l.host("a")

@@ -15,6 +15,7 @@ import (
 
 	"lattice/test/gittest"
 	testlab "lattice/test/lab"
+	"lattice/test/tier"
 )
 
 // guestbookOnDirectory is a Compose file that knows nothing of Lattice. It takes the project's name and the database's directory.
@@ -115,6 +116,7 @@ func (g *busyGuestbook) check(when string) {
 
 // TestDeploysLoseNoRows takes PostgreSQL through the deploys that could lose its data, under constant writes.
 func TestDeploysLoseNoRows(t *testing.T) {
+	tier.Long(t, "deploys")
 	t.Parallel()
 	must := func(err error) {
 		t.Helper()

@@ -18,10 +18,12 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/internal/proxybody"
+	"lattice/test/tier"
 )
 
 // A mounted directory becomes a volume with all that is in it, stays one, and can be mounted again.
 func TestDirectoryBecomesAVolume(t *testing.T) {
+	tier.Long(t, "compose")
 	t.Parallel()
 	l := newLab(t, "brain")
 	h := l.host("brain")
@@ -86,6 +88,7 @@ func TestDirectoryBecomesAVolume(t *testing.T) {
 
 // A service that is started during a conversion writes to the original, so the conversion must fail.
 func TestStartDuringAConversion(t *testing.T) {
+	tier.Long(t, "compose")
 	t.Parallel()
 	h := newLab(t, "brain").host("brain")
 	h.up()
@@ -187,6 +190,7 @@ services:
 
 // Wherever the switch from an uploaded copy to a mount stops, the service keeps what it has written.
 func TestUnfinishedSwitchOfACopy(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	h := newLab(t, "brain").host("brain")
 	h.up()
@@ -328,6 +332,7 @@ func selfSignedForAPI(t *testing.T) tls.Certificate {
 
 // Once a host path and a directory of the project are volumes, nothing but the way back lets the service see the originals.
 func TestConversionHolds(t *testing.T) {
+	tier.Long(t, "compose")
 	t.Parallel()
 	l := newLab(t, "brain")
 	h := l.host("brain")
@@ -393,6 +398,7 @@ services:
 
 // What services write to a file, and to a directory inside another, goes with them from mounts to copies and back.
 func TestNestedDirectoriesAndFilesKeepTheirData(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	l := newLab(t, "brain")
 	h := l.host("brain")

@@ -9,11 +9,13 @@ import (
 	"testing"
 
 	testlab "lattice/test/lab"
+	"lattice/test/tier"
 )
 
 // TestDocsFromReadmeToGoingLive follows a new user through README.md and docs/tutorials/go-live.md, on one machine.
 // It begins at the README's Compose file; TestJourney runs what comes before.
 func TestDocsFromReadmeToGoingLive(t *testing.T) {
+	tier.Long(t, "deploys")
 	t.Parallel()
 	h := newLab(t, "one").host("one")
 	home := h.readersHome()

@@ -13,6 +13,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"lattice/test/tier"
 )
 
 // The pages in docs have blocks like this one, which are run:
@@ -150,6 +152,7 @@ func (s step) try(t *testing.T, page string, shell func(where, script string) *e
 
 // TestDocsOnOneMachine tries the pages that need only one.
 func TestDocsOnOneMachine(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	pages := []string{"tutorials/first-app.md", "guides/from-compose.md", "guides/migrating.md", "guides/volumes.md", "guides/secrets.md"}
 	for _, page := range pages {
@@ -189,6 +192,7 @@ func TestDocsOnOneMachine(t *testing.T) {
 
 // TestDocsOnHosts tries the pages about machines of one's own, on three.
 func TestDocsOnHosts(t *testing.T) {
+	tier.Long(t, "machines")
 	t.Parallel()
 	names := []string{"brain", "cell-1", "cell-2"}
 	lab := newLab(t, names...)

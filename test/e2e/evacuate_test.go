@@ -5,11 +5,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"lattice/test/tier"
 )
 
 // TestEvacuateOnStop stops a cell that moves its instances away first, under
 // load, and checks that it takes instances again when it is back.
 func TestEvacuateOnStop(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	l := newLab(t, "brain", "c1", "c2")
 	brain := l.host("brain")

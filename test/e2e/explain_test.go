@@ -13,6 +13,7 @@ import (
 
 	"lattice/app"
 	"lattice/diagnose/explain"
+	"lattice/test/tier"
 )
 
 // explain returns what `ltc explain NAME -o json` tells.
@@ -41,6 +42,7 @@ func (h *host) journal(args ...string) (es []app.Event) {
 // TestExplain asks why of apps that can't run, each for another reason, and of
 // what happened before the brain was killed.
 func TestExplain(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	h := newLab(t, "one").host("one")
 	p := h.up()
@@ -133,6 +135,7 @@ func (h *host) dryRuns() {
 // cluster that is well, and at one that isn't; and has what it finds in a bundle,
 // without what is secret.
 func TestDoctor(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	h := newLab(t, "one").host("one")
 	must := func(fs []app.Finding, state app.FindingState, check, says string) {

@@ -11,11 +11,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"lattice/test/tier"
 )
 
 // TestBadInputChangesNothing gives the command line and the API what they must
 // refuse, each with a sentence.
 func TestBadInputChangesNothing(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	h := newLab(t, "one").host("one")
 	h.up()
@@ -133,6 +136,7 @@ func (h *host) token() string {
 
 // TestAppsThatCannotRun checks that create says why, and fails.
 func TestAppsThatCannotRun(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	h := newLab(t, "one").host("one")
 	h.up()
@@ -173,6 +177,7 @@ func TestAppsThatCannotRun(t *testing.T) {
 // TestSecretsStayHidden looks for an env value and the tokens where they must
 // not be.
 func TestSecretsStayHidden(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	h := newLab(t, "one").host("one")
 	p := h.up("--log-level", "debug")

@@ -13,6 +13,8 @@ import (
 
 	"github.com/google/go-containerregistry/pkg/name"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
+
+	"lattice/test/tier"
 )
 
 // firewallsTree is machineTree with Docker, ufw and firewalld, all turned off.
@@ -29,6 +31,7 @@ type otherFirewall struct {
 }
 
 func TestBesideDocker(t *testing.T) {
+	tier.Long(t, "machines")
 	beside(t, otherFirewall{
 		// Docker only sets its policy if forwarding is off, as it is after a boot.
 		start:   "sysctl -qw net.ipv4.ip_forward=0; systemctl start docker; iptables -S FORWARD | grep -q 'FORWARD DROP'",
@@ -38,6 +41,7 @@ func TestBesideDocker(t *testing.T) {
 }
 
 func TestBesideUFW(t *testing.T) {
+	tier.Long(t, "machines")
 	beside(t, otherFirewall{
 		start: "ufw allow 22/tcp; ufw --force enable", reloads: []string{"ufw reload", "systemctl start docker"},
 		list: "ufw show added; iptables -S | grep -vi docker | sort", guards: true, role: "brain",
@@ -46,6 +50,7 @@ func TestBesideUFW(t *testing.T) {
 }
 
 func TestBesideFirewalld(t *testing.T) {
+	tier.Long(t, "machines")
 	beside(t, otherFirewall{
 		start: "systemctl start firewalld; firewall-cmd --state", reloads: []string{"firewall-cmd --reload", "systemctl restart firewalld"},
 		list: "firewall-cmd --list-all-zones", guards: true, role: "up",
@@ -170,6 +175,7 @@ func beside(t *testing.T, fw otherFirewall) {
 
 // TestBrainsBesideUFW opens only the ports that Lattice names. The floating address is on a brain that doesn't lead at first.
 func TestBrainsBesideUFW(t *testing.T) {
+	tier.Long(t, "machines")
 	t.Parallel()
 	l := newLab(t, "m1", "m2", "m3", "outside")
 	outside := l.host("outside")
@@ -278,6 +284,7 @@ func (h *host) reachesAllInstances(router string) {
 // TestBesideADropPolicy runs a cluster on hosts that drop whatever they have no rule for. A cell gets a new address,
 // and the brain restarts while its API is closed to all but members.
 func TestBesideADropPolicy(t *testing.T) {
+	tier.Long(t, "machines")
 	t.Parallel()
 	l := newLab(t, "brain", "c1", "outside")
 	h := l.host("brain")

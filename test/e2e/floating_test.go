@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"lattice/test/tier"
 )
 
 const (
@@ -76,6 +78,7 @@ func (h *host) setPort(setting ...string) {
 
 // TestFloatingAddress has a brain and two cells with routers share an IPv4 and an IPv6 address.
 func TestFloatingAddress(t *testing.T) {
+	tier.Long(t, "brains")
 	t.Parallel()
 	l := newLab(t, "a", "b", "c", "client")
 	a := l.hosts[0]
@@ -204,6 +207,7 @@ func TestFloatingAddress(t *testing.T) {
 
 // A brain without a cell runs in a sandbox, which must let it hold the address.
 func TestFloatingAddressInTheSandbox(t *testing.T) {
+	tier.Long(t, "machines")
 	t.Parallel()
 	l := newLab(t, "brain")
 	m := l.hosts[0].boot()

@@ -8,10 +8,13 @@ import (
 
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
+
+	"lattice/test/tier"
 )
 
 // TestAutomaticUpdates uses the options of --follow as the documentation writes them, with real containers and a real registry.
 func TestAutomaticUpdates(t *testing.T) {
+	tier.Long(t, "deploys")
 	t.Parallel()
 	h := newLab(t, "one").host("one")
 	h.up()

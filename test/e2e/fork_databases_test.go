@@ -15,6 +15,7 @@ import (
 
 	"lattice/app"
 	testlab "lattice/test/lab"
+	"lattice/test/tier"
 )
 
 // A forkedStore says how to keep numbers in an app of the project shop. Each command prints one line.
@@ -37,6 +38,7 @@ var forkedStores = []forkedStore{
 
 // TestForksOfDatabases makes $LATTICE_TEST_FORKS forks of busy databases, or 2. Then it lets a fork sleep, and others try to get out.
 func TestForksOfDatabases(t *testing.T) {
+	tier.Long(t, "data")
 	t.Parallel()
 	forks, err := strconv.Atoi(cmp.Or(os.Getenv("LATTICE_TEST_FORKS"), "2"))
 	python, pythonErr := testlab.FlaskImage()

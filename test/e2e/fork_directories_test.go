@@ -6,11 +6,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"lattice/test/tier"
 )
 
 // In a fork, the files of every kind of mount have the owners that the parent's containers see. These differ for a service that runs as
 // the owner of the project's directory.
 func TestForkOfMountedDirectories(t *testing.T) {
+	tier.Long(t, "data")
 	t.Parallel()
 	dir := t.TempDir()
 	prepare := exec.Command("sh", "-ec", `chmod 755 . ..; mkdir -p shop/data host; echo conf >shop/app.conf
@@ -78,6 +81,7 @@ volumes: {rows: {}}
 
 // A refresh must not leave a fork's apps with their old data.
 func TestForkAfterItsParentHasConvertedADirectory(t *testing.T) {
+	tier.Long(t, "data")
 	t.Parallel()
 	h := newLab(t, "brain").host("brain")
 	h.up()

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 // A disk is a small, separate file system.
@@ -118,6 +119,7 @@ func (p *proc) cpu(t *testing.T) time.Duration {
 // TestFullDiskAtACell fills the disk of the only cell: what runs must go on, what
 // can't be started must say why, and all must be well when there is room again.
 func TestFullDiskAtACell(t *testing.T) {
+	tier.Long(t, "faults")
 	t.Parallel()
 	d := newDisk(t, 256)
 	l := newLab(t, "brain", "c1")
@@ -214,6 +216,7 @@ func TestFullDiskAtACell(t *testing.T) {
 // TestFullDiskAtTheBrain fills the brain's disk: what it can't write it must
 // refuse, and change nothing.
 func TestFullDiskAtTheBrain(t *testing.T) {
+	tier.Long(t, "faults")
 	t.Parallel()
 	d := newDisk(t, 64)
 	l := newLab(t, "brain", "c1")

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 // ask gets a URL from a router elsewhere and returns status and body.
@@ -58,6 +59,7 @@ func again(conn net.Conn, path string) error {
 // TestRouterOnACell leads requests through a cell: while all is well, while
 // instances come and go, and while the brain is away, over a restart of the cell.
 func TestRouterOnACell(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	l := newLab(t, "brain", "c1", "c2")
 	brain := l.host("brain")

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 // traffic asks for an app all the time and counts what was not a 200.
@@ -125,6 +126,7 @@ func on(id string) func(string) bool { return func(c string) bool { return c == 
 
 // TestLostHostIsReplaced takes a cell's cable out and puts it back.
 func TestLostHostIsReplaced(t *testing.T) {
+	tier.Long(t, "faults")
 	l, brain, _ := cluster(t, "c1", "c2")
 	brain.ltc("create", "hello", "lattice/hello", "-i", "4")
 	c2 := l.host("c2")
@@ -174,6 +176,7 @@ func (h *host) containers() []string {
 // TestPartition cuts the brain off from one cell, in both directions and in
 // each alone, and checks that all is as wanted soon after it heals.
 func TestPartition(t *testing.T) {
+	tier.Long(t, "faults")
 	t.Parallel()
 	l, brain, _ := cluster(t, "c1", "c2")
 	brain.ltc("create", "hello", "lattice/hello", "-i", "4")
@@ -201,6 +204,7 @@ func TestPartition(t *testing.T) {
 // TestBrainIsKilledInABurst kills the brain in the middle of changes, fifty times
 // in a row: what it acknowledged is there, and what ran was not restarted.
 func TestBrainIsKilledInABurst(t *testing.T) {
+	tier.Long(t, "faults")
 	t.Parallel()
 	l, brain, _ := cluster(t, "c1")
 	brain.ltc("create", "keeper", "lattice/hello", "-i", "2")
@@ -306,6 +310,7 @@ func (b *burst) check() {
 // TestLifeWithoutTheBrain lets an app crash while the brain is away, then loses
 // the brain's store: nothing is stopped, and adopt takes it back.
 func TestLifeWithoutTheBrain(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	l, brain, _ := cluster(t, "c1")
 	brain.ltc("create", "hello", "lattice/hello", "-i", "2")

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 // A sampler asks something again and again, and keeps how long the answers took.
@@ -152,6 +153,7 @@ func (h *host) waitFor(limit time.Duration, name, what string, ok func(app.Insta
 // TestHostileApps lets apps go mad one after the other, and checks what becomes
 // of each, that its neighbour answers, and that the node does.
 func TestHostileApps(t *testing.T) {
+	tier.Long(t, "apps")
 	h := newLab(t, "one").host("one")
 	h.up()
 	h.ltc("create", "good", "lattice/hello", "-i", "2")
@@ -254,6 +256,7 @@ func (h *host) inContainers() (n int) {
 // TestReadinessOnlyTakesTheRouteAway makes one of two instances say that it is
 // not ready, and then that it is not well.
 func TestReadinessOnlyTakesTheRouteAway(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	h := newLab(t, "one").host("one")
 	h.up()

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"lattice/test/tier"
 )
 
 // hostScript runs a script on the host, in the lab's directory, and returns all its output. It must end with the exit code want.
@@ -21,6 +23,7 @@ func (h *host) hostScript(want int, script string) string {
 
 // The user who starts Lattice with sudo, from a private home, can use it without.
 func TestSudoLogsInItsCaller(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	h := newLab(t, "a").host("a")
 	const (
@@ -50,6 +53,7 @@ func TestSudoLogsInItsCaller(t *testing.T) {
 
 // The check before the build, 'up' and 'doctor' agree on what is wrong with a machine, and on what to do.
 func TestUnfitMachines(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	h := newLab(t, "a").host("a")
 	h.run("install", h.binary, "../../tool/can-run", h.dir)

@@ -14,10 +14,13 @@ import (
 	"time"
 
 	"golang.org/x/crypto/bcrypt"
+
+	"lattice/test/tier"
 )
 
 // TestHTTPS is what a person does for https, and with options of a route.
 func TestHTTPS(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	h := newLab(t, "one").host("one")
 	pages := filepath.Join(t.TempDir(), "pages")

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lattice/api"
+	"lattice/test/tier"
 )
 
 // dropAddress takes away the host's address and its routes, as when a lease ends.
@@ -40,6 +41,7 @@ func (h *host) atTheirAddresses(cells ...*host) string {
 }
 
 func TestNodesFollowTheirAddresses(t *testing.T) {
+	tier.Long(t, "faults")
 	t.Parallel()
 	l := newLab(t, "brain", "c1", "clone")
 	brain := l.host("brain")
@@ -131,6 +133,7 @@ func TestNodesFollowTheirAddresses(t *testing.T) {
 
 // Two machines must never both serve a cell's volumes.
 func TestCloneOfAnAbsentCell(t *testing.T) {
+	tier.Long(t, "faults")
 	t.Parallel()
 	l := newLab(t, "brain", "c1", "clone")
 	brain := l.host("brain")

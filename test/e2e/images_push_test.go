@@ -11,6 +11,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/name"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
+
+	"lattice/test/tier"
 )
 
 // pushOther moves a tag to an image of other bits.
@@ -32,6 +34,7 @@ func (h *host) pushOther(ref string) {
 
 // TestPushAFile brings an image from a file into the cluster's registry.
 func TestPushAFile(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	h := newLab(t, "one").host("one")
 	h.up()

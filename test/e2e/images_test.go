@@ -22,6 +22,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 // registryAt starts Debian's registry with the given lines of configuration
@@ -96,6 +97,7 @@ func (h *host) certificate() (cert, key string) {
 // certificate of its own, and from one without TLS. What is wrong gives a
 // sentence with the cause, and leaves nothing behind.
 func TestRegistries(t *testing.T) {
+	tier.Long(t, "deploys")
 	t.Parallel()
 	h := newLab(t, "one").host("one")
 	h.up()
@@ -288,6 +290,7 @@ func (h *host) withInput(input string, args ...string) (out string, code int) {
 // registry that the image came from is gone, and keeps the bits of a tag until
 // they are asked for again.
 func TestTheCacheOutlivesTheRegistry(t *testing.T) {
+	tier.Long(t, "faults")
 	t.Parallel()
 	l := newLab(t, "brain", "c1", "c2")
 	h := l.host("brain")

@@ -10,11 +10,14 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"lattice/test/tier"
 )
 
 // TestInstallOnThreeMachines does with three machines what an operator does:
 // install, again, upgrade under load, uninstall.
 func TestInstallOnThreeMachines(t *testing.T) {
+	tier.Long(t, "machines")
 	t.Parallel()
 	lab := newLab(t, "m1", "m2", "m3", "client")
 	client := lab.host("client")

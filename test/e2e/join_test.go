@@ -20,6 +20,7 @@ import (
 	"lattice/auth"
 	"lattice/store"
 	"lattice/store/storetest"
+	"lattice/test/tier"
 )
 
 // newToken makes a join token and returns its ID and its text.
@@ -86,6 +87,7 @@ func (h *host) waitCells(limit time.Duration, ids ...string) {
 }
 
 func TestOnlyAGoodTokenLetsACellIn(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	l := newLab(t, "brain", "c1", "c2", "liar")
 	brain := l.host("brain")
@@ -197,6 +199,7 @@ func (i identity) ask(brain *host, token, method, path, body string) (int, strin
 
 // The line that `up` prints for adding a machine works as it is. Only ssh is replaced, by a way into the other host.
 func TestPrintedLineAddsACell(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	l := newLab(t, "first", "second")
 	first, second := l.host("first"), l.host("second")
@@ -217,6 +220,7 @@ func TestPrintedLineAddsACell(t *testing.T) {
 }
 
 func TestACellSpeaksForItselfOnly(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	l, brain, _ := cluster(t, "c1", "c2")
 	_, token := brain.newToken()
@@ -252,6 +256,7 @@ func TestACellSpeaksForItselfOnly(t *testing.T) {
 }
 
 func TestCertificatesAreRenewedWithoutAGap(t *testing.T) {
+	tier.Long(t, "faults")
 	t.Parallel()
 	l := newLab(t, "brain", "c1")
 	brain, c1 := l.host("brain"), l.host("c1")
@@ -311,6 +316,7 @@ func TestCertificatesAreRenewedWithoutAGap(t *testing.T) {
 }
 
 func TestARevokedCellIsOutWithinSeconds(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	l, brain, procs := cluster(t, "c1", "c2")
 	c2 := l.host("c2")
@@ -371,6 +377,7 @@ func TestARevokedCellIsOutWithinSeconds(t *testing.T) {
 }
 
 func TestGossipKeyIsRotatedWithoutAStop(t *testing.T) {
+	tier.Long(t, "faults")
 	t.Parallel()
 	l, brain, procs := cluster(t, "c1", "c2")
 	c2 := l.host("c2")

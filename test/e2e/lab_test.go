@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"flag"
 	"fmt"
 	"io"
 	"net"
@@ -24,20 +23,12 @@ import (
 	testlab "lattice/test/lab"
 
 	"lattice/app"
+	"lattice/test/needs"
 )
 
 // binary is what the tests run, unless $LATTICE_E2E_BINARY names another;
 // `make build` makes it.
 const binary = "../../bin/lattice"
-
-func TestMain(m *testing.M) {
-	flag.Parse()
-	if testing.Short() {
-		fmt.Println("skipped: the end-to-end tests run real containers, which needs root")
-		return
-	}
-	os.Exit(m.Run())
-}
 
 // A lab is a few hosts on one switch. Everything it made is gone when the test ends.
 type lab struct {
@@ -46,7 +37,6 @@ type lab struct {
 	id     string // in the names of namespaces and links
 	dir    string
 	binary string
-	began  time.Time
 	hosts  []*host
 }
 
@@ -61,16 +51,15 @@ type host struct {
 // newLab makes a lab with the named hosts.
 func newLab(t *testing.T, names ...string) *lab {
 	t.Helper()
-	if os.Getuid() != 0 {
-		t.Fatal("the end-to-end tests run real containers and need root")
-	}
+	needs.Root(t)
+	needs.Programs(t, "ip", "nft", "curl")
 
 	bin, err := filepath.Abs(cmp.Or(os.Getenv("LATTICE_E2E_BINARY"), binary))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(bin); err != nil {
-		t.Fatalf("%v: run `make build` first", err)
+		t.Skipf("%v: run `make build` first", err)
 	}
 
 	network, err := testlab.New()
@@ -78,7 +67,7 @@ func newLab(t *testing.T, names ...string) *lab {
 		t.Fatal(err)
 	}
 
-	l := &lab{t: t, net: network, id: network.ID, dir: network.Dir, binary: bin, began: time.Now()}
+	l := &lab{t: t, net: network, id: network.ID, dir: network.Dir, binary: bin}
 	t.Cleanup(l.tearDown)
 
 	for i, name := range names {
@@ -145,12 +134,6 @@ func (l *lab) tearDown() {
 	if err := l.net.Close(); err != nil {
 		l.t.Errorf("remove the lab: %v", err)
 	}
-
-	result := "ok"
-	if l.t.Failed() {
-		result = "FAIL"
-	}
-	fmt.Printf("%-4s %s (%.1fs)\n", result, l.t.Name(), time.Since(l.began).Seconds()) // progress: shown by `make test`
 }
 
 // leftovers lists mounts, processes, control groups, links and nft tables that

@@ -8,10 +8,12 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 // A volume's instance outlives restarts of Lattice, stops with its lease, and never answers beside its successor.
 func TestVolumeHasOneWriter(t *testing.T) {
+	tier.Long(t, "data")
 	t.Parallel()
 	l, brain, procs := cluster(t, "c1", "c2", "c3")
 	token := brain.token()

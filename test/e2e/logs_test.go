@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"lattice/test/tier"
 )
 
 const (
@@ -28,6 +30,7 @@ sleep 1000 & wait`
 
 // TestLogsLoseNothing lets five instances write as fast as they can, the second half during a fault.
 func TestLogsLoseNothing(t *testing.T) {
+	tier.Long(t, "faults")
 	t.Parallel()
 	l := newLab(t, "brain", "c1")
 	brain := l.host("brain")
@@ -152,6 +155,7 @@ func (h *host) awaitTalk(name string, containers map[int]string, n int) {
 
 // TestDashboardSearchesLogs finds lines that are older than those the page begins with.
 func TestDashboardSearchesLogs(t *testing.T) {
+	tier.Long(t, "dashboard")
 	t.Parallel()
 	l := newLab(t, "one", "browser")
 	h := l.host("one")

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 // write writes a file into the host's directory of files and returns its path.
@@ -56,6 +57,7 @@ func has(t *testing.T, text string, parts ...string) {
 // TestAppsByFiles drives apply, diff, export, prune, Compose files and targets
 // against real containers.
 func TestAppsByFiles(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	h := newLab(t, "one").host("one")
 	h.up()

@@ -46,7 +46,7 @@ func (h *host) bootTree(dir string) *machine {
 		h.t.Fatal(err)
 	}
 	if _, err := os.Stat(filepath.Join(tree, "lib/systemd/systemd")); err != nil {
-		h.t.Fatalf("%v: run `make test-long-deps` first, and list the test in long.txt", err)
+		h.t.Fatalf("%v: run `make test-long-deps` first", err)
 	}
 
 	m := &machine{host: h, base: filepath.Join(h.dir, h.name+"-machine")}

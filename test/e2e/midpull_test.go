@@ -13,12 +13,14 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 // TestRegistryDiesInMidPull kills a registry behind a slow line while an image comes
 // from it: the reason is told, nothing of the image stays once the app is removed,
 // and an app that still waits for it runs when the registry is there again.
 func TestRegistryDiesInMidPull(t *testing.T) {
+	tier.Long(t, "faults")
 	t.Parallel()
 	l := newLab(t, "one", "reg")
 	h, far := l.host("one"), l.host("reg")

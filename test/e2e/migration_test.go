@@ -3,10 +3,13 @@ package e2e
 import (
 	"strings"
 	"testing"
+
+	"lattice/test/tier"
 )
 
 // An app whose migration fails keeps its old version, and changes when the migration works.
 func TestMigration(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	h := newLab(t, "brain").host("brain")
 	h.registry()

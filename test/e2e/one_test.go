@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 const domain = "lattice.localhost"
@@ -69,6 +70,7 @@ func count(st app.Status, state app.State) (n int) {
 
 // TestLifeOnOneMachine follows an app from its creation to its removal, through crashes of an instance and of Lattice.
 func TestLifeOnOneMachine(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	h := newLab(t, "one").host("one")
 	p := h.up()

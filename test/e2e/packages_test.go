@@ -4,10 +4,13 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"lattice/test/tier"
 )
 
 // TestDebianPackage needs `make build/lattice_amd64.deb`.
 func TestDebianPackage(t *testing.T) {
+	tier.Long(t, "machines")
 	t.Parallel()
 	m := newLab(t, "m1").host("m1").boot()
 	m.run("cp", "../../build/lattice_amd64.deb", filepath.Join(m.root, "root/lattice.deb"))
@@ -28,6 +31,7 @@ func TestDebianPackage(t *testing.T) {
 }
 
 func TestDockerVolumeIsImported(t *testing.T) {
+	tier.Long(t, "machines")
 	t.Parallel()
 	m := newLab(t, "m1").host("m1").bootTree(firewallsTree)
 	t.Cleanup(func() { m.try("ip", "link", "delete", "docker0") }) // the lab's network outlives the machine
@@ -54,6 +58,7 @@ volumes: {db_data: {}}
 }
 
 func TestMakeUpSaysWhatToDoInstead(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	const onlyOnPath = `for p in make sh cat id uname; do ln -s "$(command -v $p)" "$0"; done; `
 	for want, script := range map[string]string{

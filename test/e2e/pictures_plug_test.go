@@ -7,10 +7,13 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"lattice/test/tier"
 )
 
 // TestPicturesOfAPulledPlug records the first round of TestPullAnyPlug, for docs/tutorials/three-machines.md.
 func TestPicturesOfAPulledPlug(t *testing.T) {
+	tier.Manual(t, "make pictures")
 	g := newGuestbook(t)
 	m1, m2 := g.machines[0], g.machines[1]
 	m1.ltc("compose", "-f", g.file, "up", "--detach", "--wait")

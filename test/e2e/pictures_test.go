@@ -11,10 +11,13 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"lattice/test/tier"
 )
 
 // TestPicturesOfTheDashboard deploys the README's project and three more, and writes pictures of the dashboard to $PICTURES.
 func TestPicturesOfTheDashboard(t *testing.T) {
+	tier.Manual(t, "make pictures")
 	l := newLab(t, "lab-1", "browser")
 	h := l.host("lab-1")
 	h.up()
@@ -48,6 +51,7 @@ func TestPicturesOfTheDashboard(t *testing.T) {
 // TestPicturesOfALostCell records a terminal while one of three real machines is switched off, and writes that to $PICTURES.
 // It fails when a command fails or a request does.
 func TestPicturesOfALostCell(t *testing.T) {
+	tier.Manual(t, "make pictures")
 	dir := os.Getenv("PICTURES")
 	lab := newLab(t, "brain", "cell-1", "cell-2")
 	machines := map[string]*machine{}

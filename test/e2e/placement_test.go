@@ -5,11 +5,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"lattice/test/tier"
 )
 
 // TestRebalanceUnderLoad lets all instances be on one of two cells and moves half
 // of them while requests come: none may fail. Then rules say what may not be.
 func TestRebalanceUnderLoad(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	_, brain, _ := cluster(t, "c1", "c2")
 	brain.ltc("cell", "drain", "c2")

@@ -16,6 +16,7 @@ import (
 
 	"lattice/app"
 	testlab "lattice/test/lab"
+	"lattice/test/tier"
 )
 
 // bodyAt requests a URL at an address, on a new connection. Any status but 200 is an error.
@@ -112,6 +113,7 @@ func (g guestbook) sign(name string) []string {
 
 // Each of three machines loses its power while it has the database, the first one as the leader.
 func TestPullAnyPlug(t *testing.T) {
+	tier.Long(t, "brains")
 	t.Parallel()
 	g := newGuestbook(t)
 	first := g.machines[0]

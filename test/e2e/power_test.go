@@ -27,6 +27,7 @@ import (
 
 	"lattice/app"
 	testlab "lattice/test/lab"
+	"lattice/test/tier"
 )
 
 // TestPowerCuts cuts the power of a machine during deploys, pushes, builds and restores. Afterwards, only the commands
@@ -35,6 +36,7 @@ import (
 //
 // $POWER_CUTS is the number of cuts, and $POWER_SEED chooses their moments; see `make power-test`.
 func TestPowerCuts(t *testing.T) {
+	tier.Long(t, "faults")
 	t.Parallel()
 	cuts := numberFromEnv(t, "POWER_CUTS", 8)
 	seed := numberFromEnv(t, "POWER_SEED", int(time.Now().Unix()))

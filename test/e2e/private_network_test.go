@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 // saying is a command that answers each connection to port 5432 with text.
@@ -29,6 +30,7 @@ func (h *host) answerFrom(from, to string) string {
 // Two projects on two cells, each with a web app that knows its database by name. The
 // database restarts, moves and is updated, and its address stays. Nobody else finds it.
 func TestPrivateNetwork(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	l := newLab(t, "brain", "c1", "c2", "outside")
 	h := l.host("brain")
@@ -163,6 +165,7 @@ func TestPrivateNetwork(t *testing.T) {
 // While a firewall closes the tunnel, the router reaches the other machine at host ports, and
 // `ltc doctor` names the port to open. No request fails when it's opened.
 func TestClosedTunnel(t *testing.T) {
+	tier.Long(t, "faults")
 	t.Parallel()
 	l := newLab(t, "brain", "c1")
 	h, c1 := l.host("brain"), l.host("c1")

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"lattice/internal/sockets"
+	"lattice/test/tier"
 )
 
 // tellClients answers clients with their address, at TCP and UDP ports of the container whose command contains marker.
@@ -81,6 +82,7 @@ func (h *host) appearsAs(network, addr, want string) {
 
 // TestPublishedPorts checks which addresses Compose services see, behind a firewall that drops what it doesn't know.
 func TestPublishedPorts(t *testing.T) {
+	tier.Long(t, "apps")
 	t.Parallel()
 	l := newLab(t, "brain", "c1", "outside")
 	h := l.host("brain")

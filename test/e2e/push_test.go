@@ -7,10 +7,12 @@ import (
 	"testing"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 // TestGitPush deploys a Dockerfile and source for buildpacks with the commands that ltc prints.
 func TestGitPush(t *testing.T) {
+	tier.Long(t, "deploys")
 	t.Parallel()
 	h := newLab(t, "one").host("one")
 	h.up()

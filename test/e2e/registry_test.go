@@ -15,6 +15,8 @@ import (
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/layout"
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
+
+	"lattice/test/tier"
 )
 
 // registry starts Debian's registry on the host's port 5000, without TLS.
@@ -109,6 +111,7 @@ func sampleImage(t *testing.T, dir string) v1.Image {
 // TestImageFromARegistry runs an app from a real registry, on one machine and
 // on a cell that is not the registry's.
 func TestImageFromARegistry(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	l := newLab(t, "brain", "c1")
 	h, c1 := l.host("brain"), l.host("c1")

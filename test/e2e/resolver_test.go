@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"lattice/test/tier"
 )
 
 // serveDNS runs a resolver in the host's network, which resolves every name to ip.
@@ -47,6 +49,7 @@ func (h *host) serveDNS(at, ip string) {
 // TestNamesResolveAsOnTheHost changes the host's resolvers while a container runs.
 // It's the same container all the time.
 func TestNamesResolveAsOnTheHost(t *testing.T) {
+	tier.Long(t, "machines")
 	t.Parallel()
 	m := newLab(t, "m1").host("m1").boot()
 	m.serveDNS("127.0.0.1:53", "198.51.100.1")

@@ -11,10 +11,12 @@ import (
 	"time"
 
 	testlab "lattice/test/lab"
+	"lattice/test/tier"
 )
 
 // TestAWeekWithAProject runs docs/tutorials/second-deploy.md with the real Flask, gunicorn and PostgreSQL, while the site has visitors.
 func TestAWeekWithAProject(t *testing.T) {
+	tier.Long(t, "deploys")
 	t.Parallel()
 	const page = "tutorials/second-deploy.md"
 	h := newLab(t, "one").host("one")

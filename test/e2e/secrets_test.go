@@ -20,6 +20,7 @@ import (
 
 	"lattice/app"
 	"lattice/node/replica/backup"
+	"lattice/test/tier"
 )
 
 const secretsCompose = `
@@ -36,6 +37,7 @@ secrets: {password: {file: password.txt}}
 
 // TestSecretsStaySecret looks for a secret, after it was used, wherever it could have got to.
 func TestSecretsStaySecret(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	l, h, _ := cluster(t, "c1")
 	h.registry()

@@ -3,11 +3,14 @@ package e2e
 import (
 	"strings"
 	"testing"
+
+	"lattice/test/tier"
 )
 
 // TestSelfTest runs `ltc test` on one machine and on a cluster: it must be
 // green and leave nothing behind.
 func TestSelfTest(t *testing.T) {
+	tier.Long(t, "apps")
 	t.Parallel()
 	check := func(t *testing.T, h *host) {
 		t.Helper()

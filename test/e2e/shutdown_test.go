@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"lattice/test/tier"
 )
 
 // shutdownProject has a database that must outlive the app. On its signal, the app takes longer than the service's own
@@ -42,6 +44,7 @@ volumes:
 // TestShutdownStopsApps: when the machine shuts down, apps are stopped in order and while they still have their network.
 // When only Lattice restarts, they aren't.
 func TestShutdownStopsApps(t *testing.T) {
+	tier.Long(t, "machines")
 	t.Parallel()
 	m := newLab(t, "m1").host("m1").boot()
 	saveImage(t, filepath.Join(m.root, "root/box.tar"), "box:1", boxImage(t))

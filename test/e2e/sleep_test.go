@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 const sleepImage = "10.99.0.1:5000/box:1"
@@ -106,8 +107,14 @@ func (h *host) echoes(in app.Instance) net.Conn {
 	return c
 }
 
-func TestSleepByFreezing(t *testing.T) { testSleep(t, "freeze") }
-func TestSleepByStopping(t *testing.T) { testSleep(t, "stop") }
+func TestSleepByFreezing(t *testing.T) {
+	tier.Long(t, "apps")
+	testSleep(t, "freeze")
+}
+func TestSleepByStopping(t *testing.T) {
+	tier.Long(t, "apps")
+	testSleep(t, "stop")
+}
 
 // Whatever needs a sleeping app wakes it, and nothing else does.
 func testSleep(t *testing.T, mode string) {
@@ -181,6 +188,7 @@ func testSleep(t *testing.T, mode string) {
 
 // An app can still reach what it depends on while it stops to sleep, and one that shares a network stays awake for the others in it.
 func TestSleepKeepsWhatOthersNeed(t *testing.T) {
+	tier.Long(t, "apps")
 	t.Parallel()
 	h, _, _, _ := sleepLab(t)
 	h.createSleeper("db.shop", "z1", "stop", echoServer)
@@ -205,6 +213,7 @@ func TestSleepKeepsWhatOthersNeed(t *testing.T) {
 
 // Compose's commands, and backups, work on a project that sleeps.
 func TestSleepOfComposeServices(t *testing.T) {
+	tier.Long(t, "apps")
 	t.Parallel()
 	dir, backups := filepath.Join(t.TempDir(), "shop"), t.TempDir()
 	l := newLab(t, "brain")

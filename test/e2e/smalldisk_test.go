@@ -13,6 +13,7 @@ import (
 	"lattice/app"
 	"lattice/internal/diskspace"
 	"lattice/internal/diskspace/disktest"
+	"lattice/test/tier"
 )
 
 // watch measures the disk all the time. least returns the percentage that was free at the worst moment since
@@ -53,6 +54,7 @@ func (h *host) refuses(want string, args ...string) {
 
 // TestSmallDiskWithBuilds builds and deploys eight versions of 25 MB on a disk of 1.1 GB, while another app writes.
 func TestSmallDiskWithBuilds(t *testing.T) {
+	tier.Long(t, "faults")
 	t.Parallel()
 	d := newDisk(t, 1100)
 	h := newLab(t, "one").host("one")
@@ -136,6 +138,7 @@ func TestSmallDiskWithBuilds(t *testing.T) {
 
 // TestSmallDiskWithVolumes copies a volume to disks that have no room for it.
 func TestSmallDiskWithVolumes(t *testing.T) {
+	tier.Long(t, "faults")
 	t.Parallel()
 	brainDisk, cellDisk := newDisk(t, 256), newDisk(t, 256)
 	l := newLab(t, "brain", "c1", "c2")

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"lattice/test/tier"
 )
 
 // countInTwo writes each number to one volume and then to the other, without end.
@@ -40,6 +42,7 @@ volumes:
 
 // TestSnapshotsAndSafeUpdates uses the commands as they are printed, with real containers.
 func TestSnapshotsAndSafeUpdates(t *testing.T) {
+	tier.Long(t, "data")
 	t.Parallel()
 	l := newLab(t, "brain")
 	h := l.host("brain")

@@ -20,10 +20,12 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 // TestSessions opens sessions of all kinds in containers on a cell elsewhere.
 func TestSessions(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	l := newLab(t, "brain", "c1")
 	h, c1 := l.host("brain"), l.host("c1")

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 // stall stops the process until the result is called. Its kernel, network and containers carry on.
@@ -94,6 +95,7 @@ func twoApps(t *testing.T, dbFlags ...string) (brain, c1 *host, cell *proc) {
 
 // A connection to a database that can't move survives everything but the end of its machine.
 func TestOnlyWhatIsGoneIsCut(t *testing.T) {
+	tier.Long(t, "faults")
 	t.Parallel()
 	brain, c1, cell := twoApps(t, "-v", "data:/data")
 	db := brain.call("web", "db")
@@ -150,6 +152,7 @@ func TestOnlyWhatIsGoneIsCut(t *testing.T) {
 
 // An update waits for a slow request or response from another cell, but not for an idle connection.
 func TestUpdateWaitsForOtherApps(t *testing.T) {
+	tier.Long(t, "deploys")
 	t.Parallel()
 	brain, _, _ := twoApps(t, "--drain-timeout", "10m")
 	idle, busy := brain.call("web", "db"), brain.call("web", "db")

@@ -6,11 +6,13 @@ import (
 	"testing"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 // TestStops: apps end by their stop signal and in their own time, although they don't handle it or
 // a script started them. Who doesn't is killed, and everybody learns why.
 func TestStops(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	h := newLab(t, "one").host("one")
 	h.up()

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 // long is how long an end-to-end test waits for a step of a task.
@@ -71,6 +72,7 @@ func (h *host) starts(name string) (containers, programs int) {
 
 // TestLifeOfTasks is what a person does with tasks on one machine.
 func TestLifeOfTasks(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	h := newLab(t, "one").host("one")
 	h.up()

@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 // TestTaskSurvivesKilledProcesses kills lattice with SIGKILL while tasks run,
 // wait and end: each is found again, and none runs twice.
 func TestTaskSurvivesKilledProcesses(t *testing.T) {
+	tier.Long(t, "faults")
 	t.Parallel()
 	h := newLab(t, "one").host("one")
 	p := h.up()
@@ -66,6 +68,7 @@ func TestTaskSurvivesKilledProcesses(t *testing.T) {
 // TestDownForgetsNoTask stops everything on the machine while a task runs: it
 // has failed then, and does not run again.
 func TestDownForgetsNoTask(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	h := newLab(t, "one").host("one")
 	h.up()
@@ -83,6 +86,7 @@ func TestDownForgetsNoTask(t *testing.T) {
 // TestLostCellFailsItsTasks takes the machine of a task away, for good and for a
 // short time.
 func TestLostCellFailsItsTasks(t *testing.T) {
+	tier.Long(t, "faults")
 	t.Parallel()
 	l, brain, procs := cluster(t, "c1", "c2")
 	brain.ltc("cell", "drain", "c2")
@@ -140,6 +144,7 @@ func TestLostCellFailsItsTasks(t *testing.T) {
 // TestDrainLetsTasksEnd drains a cell with a task: the task stays to its end,
 // new ones go elsewhere.
 func TestDrainLetsTasksEnd(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	_, brain, _ := cluster(t, "c1", "c2")
 	name := brain.detach(hello("-times", "8")...)
@@ -157,6 +162,7 @@ func TestDrainLetsTasksEnd(t *testing.T) {
 
 // TestStrayTaskIsAdopted loses the brain's store while a task runs.
 func TestStrayTaskIsAdopted(t *testing.T) {
+	tier.Long(t, "faults")
 	t.Parallel()
 	_, brain, _ := cluster(t, "c1")
 	kept := brain.detach(hello("-times", "20")...)
@@ -195,6 +201,7 @@ func TestStrayTaskIsAdopted(t *testing.T) {
 // TestTaskEndsWithoutItsBrain kills the brain while a task runs, and right after
 // another was submitted. What became of them comes back with it.
 func TestTaskEndsWithoutItsBrain(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	_, brain, _ := cluster(t, "c1")
 	names := []string{brain.detach(append([]string{"--result-file", "/tmp/r"}, hello("-times", "3", "-exit", "5", "-write", "/tmp/r")...)...)}

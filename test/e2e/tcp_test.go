@@ -10,11 +10,13 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 // TestTCPRoute runs a real Redis behind a TCP route, on a cell that is not the
 // brain's, and an echo whose connections are closed by halves.
 func TestTCPRoute(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	l := newLab(t, "brain", "c1")
 	h, c1 := l.host("brain"), l.host("c1")

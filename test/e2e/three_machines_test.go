@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 func TestThreeMachinesLoseTheirLeader(t *testing.T) {
+	tier.Long(t, "brains")
 	t.Parallel()
 	c := newTrio(t).grow()
 	leader, _, _ := c.whole()
@@ -22,7 +24,8 @@ func TestThreeMachinesLoseTheirLeader(t *testing.T) {
 }
 
 func TestThreeMachinesLosePower(t *testing.T) {
-	onlyOnRequest(t)
+	tier.Manual(t, "make three-machines-test")
+	t.Parallel()
 	c := newTrio(t).grow()
 	_, follower, _ := c.whole()
 	c.survives("a follower's power is cut", follower, func() { c.powerOff(follower) })
@@ -44,7 +47,8 @@ func TestThreeMachinesLosePower(t *testing.T) {
 }
 
 func TestThreeMachinesInEveryPartition(t *testing.T) {
-	onlyOnRequest(t)
+	tier.Manual(t, "make three-machines-test")
+	t.Parallel()
 	c := newTrio(t).grow()
 
 	// Each pair says that the first machine doesn't hear the second: l is the leader, f and o are the followers.
@@ -101,7 +105,8 @@ func TestThreeMachinesInEveryPartition(t *testing.T) {
 }
 
 func TestThreeMachinesWithAFullDisk(t *testing.T) {
-	onlyOnRequest(t)
+	tier.Manual(t, "make three-machines-test")
+	t.Parallel()
 	c := newTrio(t).grow()
 	for _, role := range []string{"the leader", "a follower"} {
 		victim, follower, _ := c.whole()
@@ -128,7 +133,8 @@ func TestThreeMachinesWithAFullDisk(t *testing.T) {
 
 // An upgrade is a restart with another program. TestDocsOnThreeMachines does it with systemd.
 func TestThreeMachinesRestartOneByOne(t *testing.T) {
-	onlyOnRequest(t)
+	tier.Manual(t, "make three-machines-test")
+	t.Parallel()
 	newTrio(t).grow().restartOneByOne()
 }
 
@@ -155,7 +161,8 @@ func (c *trio) restartOneByOne() {
 
 // TestThreeMachinesUpgradeOneByOne upgrades from the previous version while a client sends requests and makes changes.
 func TestThreeMachinesUpgradeOneByOne(t *testing.T) {
-	onlyOnRequest(t)
+	tier.Manual(t, "make three-machines-test")
+	t.Parallel()
 	current, err := filepath.Abs(binary)
 	if err != nil {
 		t.Fatal(err)
@@ -182,7 +189,8 @@ func TestThreeMachinesUpgradeOneByOne(t *testing.T) {
 }
 
 func TestThreeMachinesShrinkToOneBrain(t *testing.T) {
-	onlyOnRequest(t)
+	tier.Manual(t, "make three-machines-test")
+	t.Parallel()
 	c := newTrio(t).grow()
 	leader, follower, last := c.whole()
 	before := guids(last.status("web"))
@@ -209,6 +217,7 @@ func TestThreeMachinesShrinkToOneBrain(t *testing.T) {
 
 // TestDocsOnThreeMachines follows the page on three Debians, and then upgrades them one by one under load.
 func TestDocsOnThreeMachines(t *testing.T) {
+	tier.Long(t, "machines")
 	t.Parallel()
 	l := newLab(t, "lab-1", "lab-2", "lab-3", "client")
 	machines := map[string]*machine{}

@@ -292,11 +292,3 @@ func (h *host) drop(from ...*host) (heal func()) {
 	}
 	return func() { h.nft("delete table ip cut") }
 }
-
-// onlyOnRequest skips a test that takes minutes.
-func onlyOnRequest(t *testing.T) {
-	if os.Getenv("LATTICE_E2E_THREE_MACHINES") == "" {
-		t.Skip("`make three-machines-test` runs this")
-	}
-	t.Parallel()
-}

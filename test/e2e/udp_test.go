@@ -16,6 +16,7 @@ import (
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 
 	testlab "lattice/test/lab"
+	"lattice/test/tier"
 )
 
 // dnsImage is an image of testdata/dnsd.
@@ -72,6 +73,7 @@ func (h *host) occupy(args ...string) {
 // TestUDPRoute asks a name server in a container on another cell than the router's, at port 53 of
 // a machine that has other name servers: one like systemd-resolved, and the one for containers.
 func TestUDPRoute(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	l := newLab(t, "brain", "c1", "outside")
 	h := l.host("brain")

@@ -8,10 +8,13 @@ import (
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
+
+	"lattice/test/tier"
 )
 
 // Compose projects of version 0.3.0 keep their data and their images, whether they run during the upgrade or are down.
 func TestUpgradeKeepsComposeProjects(t *testing.T) {
+	tier.Long(t, "upgrades")
 	t.Parallel()
 	base := olderBinary(t)
 	l := newLab(t, "brain")

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 // markedServer is an idle echo server that writes a new random mark to /tmp/mark at each start.
@@ -17,6 +18,7 @@ const markedServer = `cat /proc/sys/kernel/random/uuid >/tmp/mark; trap 'exit 0'
 // A rolling upgrade leaves every container as it is, and the new version goes on from each state. The cell with the containers is
 // upgraded before the brain, and another cell after the brain.
 func TestUpgradeRestartsNoContainer(t *testing.T) {
+	tier.Long(t, "upgrades")
 	t.Parallel()
 	l := newLab(t, "brain", "c1", "c2")
 	h := l.host("brain")

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 // baseBinary is version 0.3.0, unless $LATTICE_E2E_BASE names another; `make
@@ -26,7 +27,7 @@ func olderBinary(t *testing.T) string {
 		_, err = os.Stat(base)
 	}
 	if err != nil {
-		t.Fatalf("%v: run `make test-long-deps` first, and list the test in long.txt", err)
+		t.Fatalf("%v: run `make test-long-deps` first", err)
 	}
 	return base
 }
@@ -38,6 +39,7 @@ func olderBinary(t *testing.T) string {
 // It runs alone. The old router, when it stops, waits 300 ms for the request on a new connection, and
 // on an overloaded machine the test's own client takes longer than that to send it.
 func TestUpgradeFromAnOlderBuild(t *testing.T) {
+	tier.Long(t, "upgrades")
 	base := olderBinary(t)
 	lab := newLab(t, "m1", "m2", "client")
 	machines := make([]*machine, 2)
@@ -116,6 +118,7 @@ func TestUpgradeFromAnOlderBuild(t *testing.T) {
 // TestUpgradeKeepsImageVolumes: what an app has written to a volume of its image under version 0.3.0 is still there
 // after the upgrade and a restart, and its TCP route still works.
 func TestUpgradeKeepsImageVolumes(t *testing.T) {
+	tier.Long(t, "upgrades")
 	t.Parallel()
 	base := olderBinary(t)
 	l := newLab(t, "brain", "c1")
@@ -173,6 +176,7 @@ func TestUpgradeKeepsImageVolumes(t *testing.T) {
 }
 
 func TestUpgradeLeavesTooOldDataAlone(t *testing.T) {
+	tier.Long(t, "upgrades")
 	t.Parallel()
 	h := newLab(t, "brain").host("brain")
 	file := filepath.Join(h.data(), "brain", "secrets.json")

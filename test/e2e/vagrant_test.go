@@ -6,11 +6,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"lattice/test/tier"
 )
 
 // TestVagrantfile has Debian's vagrant read the Vagrantfile, in a checkout without a program and in a path with a space.
 // `make vagrant-test` starts the machines.
 func TestVagrantfile(t *testing.T) {
+	tier.Long(t, "machines")
 	t.Parallel()
 	root := filepath.Join(t.TempDir(), "my clone")
 	dir := filepath.Join(root, "vagrant")
@@ -47,8 +50,10 @@ func TestVagrantfile(t *testing.T) {
 }
 
 func TestScriptsAreClean(t *testing.T) {
+	tier.Integration(t)
 	var scripts []string
-	for _, pattern := range []string{"../../deploy/*.sh", "../../deploy/debian/post*", "../../tool/can-run",
+	for _, pattern := range []string{"../../deploy/*.sh", "../../deploy/debian/post*", "../../.ci/run",
+		"../../tool/apt-install", "../../tool/can-run", "../../tool/meanwhile", "../../tool/sudo-shell",
 		"../../vagrant/*.sh", "../../vagrant/test/*.sh", "../arm/*.sh", "../bench/*.sh",
 		"../conformance/*.sh", "../conformance/install-*", "../conformance/run", "../conformance/scenario", "../conformance/site"} {
 		found, _ := filepath.Glob(pattern)

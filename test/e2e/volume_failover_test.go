@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 const diaryProject = `name: shop
@@ -25,6 +26,7 @@ volumes:
 
 // A Compose service without a restart policy follows its volumes through a drain, a move and a failover on request.
 func TestVolumesMoveAndFailOver(t *testing.T) {
+	tier.Long(t, "data")
 	t.Parallel()
 	l, brain, procs := cluster(t, "c1", "c2")
 	brain.registry()

@@ -11,11 +11,13 @@ import (
 
 	"lattice/app"
 	"lattice/internal/diskspace/disktest"
+	"lattice/test/tier"
 )
 
 // TestVolumeImage follows a volume with real containers through its conversion, a crash of Lattice, its size limit, a full disk,
 // and `lattice down`.
 func TestVolumeImage(t *testing.T) {
+	tier.Long(t, "data")
 	t.Parallel()
 	d := newDisk(t, 2000)
 	l := newLab(t, "one")

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 // writeUnderLoad writes 100 MB of random data and their checksum, and then pairs of equal files, one
@@ -28,6 +29,7 @@ for f in $(ls /data/b); do [ -e /data/a/$f ] || { echo $f is missing; exit 1; };
 // TestVolumeTransfers backs up a volume while its app writes, restores it on another cell, and moves it while the
 // brain and cells are killed: the volume is always either where it was or where it should go, and complete.
 func TestVolumeTransfers(t *testing.T) {
+	tier.Long(t, "data")
 	t.Parallel()
 	l := newLab(t, "brain", "c1", "c2")
 	h := l.host("brain")

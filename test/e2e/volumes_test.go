@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 func (h *host) volumes() []app.VolumeStatus {
@@ -33,6 +34,7 @@ func (h *host) volume(name string) app.VolumeStatus {
 // drops to another user, and checks that its data are there after all that can
 // happen to it.
 func TestVolumes(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	l := newLab(t, "brain", "c1", "c2")
 	h := l.host("brain")

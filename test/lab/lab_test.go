@@ -9,12 +9,11 @@ import (
 	"time"
 
 	"lattice/test/lab"
+	"lattice/test/needs"
 )
 
 func TestHostsReachEachOtherAndLeaveNothingBehind(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("needs root to make network namespaces")
-	}
+	needs.Root(t)
 
 	must := func(err error) {
 		t.Helper()

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"strconv"
+	"sync"
 	"syscall"
 	"testing"
 )
@@ -17,6 +18,15 @@ const (
 	first = 10_000
 	count = 10_000
 )
+
+// reserved has the ports that Reserve has returned, as its keys.
+var reserved sync.Map
+
+// IsReserved reports whether Reserve has returned the port in this process.
+func IsReserved(port int) bool {
+	_, ok := reserved.Load(port)
+	return ok
+}
 
 // Reserve returns a port that is free for TCP and UDP on all IPv4 addresses. Until the test ends, no other call returns
 // the same port, in this process or another.
@@ -30,6 +40,7 @@ func Reserve(t testing.TB) int {
 		}
 		t.Cleanup(func() { lock.Close() })
 		if isFree(port) {
+			reserved.Store(port, true)
 			return port
 		}
 	}

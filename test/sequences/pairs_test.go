@@ -6,6 +6,9 @@ import (
 	"maps"
 	"slices"
 	"testing"
+
+	"lattice/test/needs"
+	"lattice/test/tier"
 )
 
 // deploySteps has a step for each way to deploy. Each of them makes a new version.
@@ -33,9 +36,8 @@ func allPairs(n int) (order []int) {
 // TestEveryPairOfWays takes one project through every ordered pair of ways to deploy. After each step, it has the same apps,
 // routes, variables and volumes, and the witness finds all of its records.
 func TestEveryPairOfWays(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it runs real containers, which needs root")
-	}
+	tier.Integration(t)
+	needs.Root(t)
 	t.Parallel()
 
 	start, err := parseSequence("1 named shared checks: up env by-hand/domain by-hand/memory protect/password")

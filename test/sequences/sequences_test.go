@@ -14,6 +14,9 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"lattice/test/needs"
+	"lattice/test/tier"
 )
 
 var (
@@ -64,15 +67,15 @@ var fixedSequences = [][]string{
 }
 
 func TestFixedSequences(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it runs real containers, which needs root")
-	}
+	tier.Integration(t)
+	needs.Root(t)
 	t.Parallel()
 	inParallel(t, len(fixedSequences), func(t *testing.T, i int) { replayAll(t, fixedSequences[i], true) })
 }
 
 // TestSequences is 'make sequences'.
 func TestSequences(t *testing.T) {
+	tier.Manual(t, "make sequences")
 	if *replayFlag != "" {
 		replayAll(t, strings.Split(*replayFlag, ";"), false)
 		return

@@ -21,7 +21,7 @@ build/libraries: go.sum | build-deps
 
 .PHONY: build-deps
 build-deps:
-	@$(call apt,$(BUILD_PACKAGES))
+	@tool/apt-install $(BUILD_PACKAGES)
 	@$(GO) version >/dev/null
 
 # Every step runs each time, and does nothing if its result is up to date: only go build knows what a program depends on.
@@ -44,3 +44,13 @@ $(BUNDLE_BIN)/lattice-etcd: FORCE | build/libraries
 
 $(BUNDLE_BIN)/lattice-%: FORCE | build/libraries
 	@$(BUILD) $(TAGS) -ldflags "-s -w" -o $@ ./cells/$*
+
+# The image of the sample app, which is in the binary.
+HELLO := node/cell/bundle/hello.tar
+
+# The app has no build ID, which go build needs to leave it alone, so the IDs of its packages are compared instead.
+$(HELLO): FORCE | build/libraries
+	@mkdir -p $(@D) $(BUNDLE_BIN)
+	@ids=$$(GOARCH= $(GO) list -deps -export -f '{{.BuildID}}' ./examples/hello/...) || exit 1; \
+	  [ -e $@ ] && [ "$$ids" = "$$(cat $(BUNDLE_BIN)/hello.ids 2>/dev/null)" ] || { echo "building the sample app" && \
+	  GOARCH= $(GO) run ./examples/hello/image -o $@ $(addprefix -arch ,$(GOARCH)) && echo "$$ids" >$(BUNDLE_BIN)/hello.ids; }

@@ -6,12 +6,12 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"lattice/test/needs"
 )
 
 func TestPacksOnlyWhatHasChanged(t *testing.T) {
-	if _, err := exec.LookPath("zstd"); err != nil {
-		t.Skip("zstd is not installed: run make build")
-	}
+	needs.Programs(t, "zstd")
 
 	dir := filepath.Join(t.TempDir(), "out")
 	program := filepath.Join(t.TempDir(), "program")

@@ -14,6 +14,7 @@ import (
 
 	"lattice/cells/volumes/btrfs"
 	"lattice/internal/diskspace"
+	"lattice/test/needs"
 )
 
 func must(t *testing.T, err error) {
@@ -25,9 +26,7 @@ func must(t *testing.T, err error) {
 
 // newImage returns an image, and a function that names directories to mount it at.
 func newImage(t *testing.T) (image string, at func(name string) string) {
-	if err := btrfs.Check(); err != nil {
-		t.Skip(err)
-	}
+	needs.Btrfs(t)
 
 	dir := t.TempDir()
 	image = filepath.Join(dir, "image")

@@ -15,6 +15,8 @@ import (
 
 	"github.com/opencontainers/go-digest"
 	v1 "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"lattice/test/tier"
 )
 
 // untar returns the headers and the contents of a tar file.
@@ -59,6 +61,7 @@ func decode(t *testing.T, data []byte, v any) {
 }
 
 func TestSameSourceSameBytes(t *testing.T) {
+	tier.Integration(t)
 	dir := t.TempDir()
 	var programs, archives [2][]byte
 	for i := range 2 {
@@ -85,6 +88,7 @@ func TestSameSourceSameBytes(t *testing.T) {
 }
 
 func TestImage(t *testing.T) {
+	tier.Integration(t)
 	path := filepath.Join(t.TempDir(), "hello.tar")
 	if err := run(path, runtime.GOARCH); err != nil {
 		t.Fatal(err)

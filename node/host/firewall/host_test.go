@@ -23,6 +23,8 @@ import (
 	"lattice/cells"
 	"lattice/cells/network"
 	"lattice/internal/sockets"
+	"lattice/test/needs"
+	"lattice/test/tier"
 )
 
 // The tests in this file change real firewalls, in a network namespace that the test binary starts itself in.
@@ -42,9 +44,7 @@ func onHost(t *testing.T, body func(*testing.T, *testHost)) {
 		body(t, newTestHost(t))
 		return
 	}
-	if os.Getuid() != 0 {
-		t.Skip("needs root to make network namespaces")
-	}
+	needs.Root(t)
 
 	t.Parallel()
 	pattern := "-test.run=^" + strings.ReplaceAll(t.Name(), "/", "$/^") + "$"
@@ -201,6 +201,7 @@ func (h *testHost) appsConnect() {
 }
 
 func TestPlainFirewalls(t *testing.T) {
+	tier.Integration(t)
 	// The flush is one transaction, because a busy machine can stall for any time between -F and -X.
 	const flush = `printf '*filter\nCOMMIT\n' | `
 	const policy = flush + `$T-restore; $T -P INPUT DROP; $T -P FORWARD DROP; $T -P OUTPUT DROP
@@ -276,6 +277,7 @@ func TestPlainFirewalls(t *testing.T) {
 }
 
 func TestRulesThatBlockSomethingStillApply(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T, h *testHost) {
 		h.sh("iptables -P INPUT DROP")
 		k, _ := h.keeper(testName)
@@ -287,6 +289,7 @@ func TestRulesThatBlockSomethingStillApply(t *testing.T) {
 }
 
 func TestTwoInstallationsAgree(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T, h *testHost) {
 		h.sh("iptables -A INPUT -j REJECT; nft 'table inet t { chain c { type filter hook forward priority 0; policy drop; }; }'")
 		a := host{name: testName, log: h.log}
@@ -313,6 +316,7 @@ func TestTwoInstallationsAgree(t *testing.T) {
 }
 
 func TestAFirewallThatCannotBeChangedIsAProblem(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T, h *testHost) {
 		owner := exec.Command("nft", "--interactive") // only it may change its table, which ends with it
 		in, err := owner.StdinPipe()
@@ -328,6 +332,7 @@ func TestAFirewallThatCannotBeChangedIsAProblem(t *testing.T) {
 }
 
 func TestDelegate(t *testing.T) {
+	tier.Integration(t)
 	onHost(t, func(t *testing.T, h *testHost) {
 		h.sh("iptables -P INPUT DROP")
 		cfg := Config{Name: testName, Dir: filepath.Join(t.TempDir(), "state"), Log: h.log}

@@ -10,6 +10,7 @@ import (
 
 	"lattice/app"
 	"lattice/router"
+	"lattice/test/tier"
 )
 
 const (
@@ -123,15 +124,12 @@ func TestRulesAndDocsUseMetricsThatExist(t *testing.T) {
 }
 
 func TestPromtool(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it needs promtool")
-	}
-
+	tier.Integration(t)
 	for _, args := range [][]string{{"check", "rules", "--lint-fatal", rulesFile}, {"test", "rules", casesFile}, {"check", "metrics"}} {
 		cmd := exec.CommandContext(t.Context(), "../../../build/promtool", args...)
 		cmd.Stdin = strings.NewReader(written(t, app.AdminToken()))
 		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Errorf("promtool %s, which `make test-deps` installs: %v\n%s", strings.Join(args, " "), err, out)
+			t.Errorf("promtool %s, which `make test-integration-deps` installs: %v\n%s", strings.Join(args, " "), err, out)
 		}
 	}
 

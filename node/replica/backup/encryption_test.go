@@ -8,9 +8,11 @@ import (
 
 	"lattice/app"
 	"lattice/node/config"
+	"lattice/test/tier"
 )
 
 func TestEncryptedBackup(t *testing.T) {
+	tier.Integration(t)
 	cfg, _ := newBrainDir(t)
 	plain := backupOf(t, cfg)
 	var b bytes.Buffer

@@ -20,6 +20,7 @@ import (
 	"lattice/app"
 	"lattice/app/wire"
 	"lattice/test/acmetest"
+	"lattice/test/tier"
 )
 
 const (
@@ -53,6 +54,7 @@ func startKnot(t *testing.T) acmetest.NameServer {
 }
 
 func TestRecordsAtARealNameServer(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	knot := startKnot(t)
 	provider := "rfc2136://" + string(knot)
@@ -86,6 +88,7 @@ func TestRecordsAtARealNameServer(t *testing.T) {
 }
 
 func TestRefusalsSayWhy(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	knot := startKnot(t)
 	rfc := "rfc2136://" + string(knot)
@@ -113,6 +116,7 @@ func TestRefusalsSayWhy(t *testing.T) {
 
 // It isn't parallel, because a program can't be run while a child of another test has inherited it for writing.
 func TestHook(t *testing.T) {
+	tier.Integration(t)
 	t.Setenv("LATTICE_TOKEN", "admin")
 	knot := startKnot(t)
 	calls := filepath.Join(t.TempDir(), "calls")
@@ -144,6 +148,7 @@ func (r redirect) Do(req *http.Request) (*http.Response, error) {
 
 // Cloudflare can't run here. This only shows what the library makes of our token, zone and record.
 func TestCloudflareRequests(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	requests := make(chan string, 10)
 	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
@@ -172,6 +177,7 @@ func TestCloudflareRequests(t *testing.T) {
 }
 
 func FuzzParseKey(f *testing.F) {
+	tier.Integration(f)
 	want := tsigKey{"hmac-sha256.", "lattice.", acmetest.Secret}
 	for _, text := range []string{bindKey, "# hmac-sha256:Lattice:" + acmetest.Secret + "\nkey:\n  - id: Lattice\n"} {
 		if got, ok := parseKey(text); !ok || got != want {

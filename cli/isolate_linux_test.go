@@ -1,0 +1,5 @@
+package cli
+
+import "lattice/test/clustertest"
+
+func init() { isolateNetwork = clustertest.IsolateNetwork }

@@ -1,0 +1,121 @@
+# Included from the top Makefile. These are the packages and programs that each tier of the tests needs.
+
+TEST_PACKAGES := $(UP_PACKAGES) curl e2fsprogs iproute2 nftables openssl procps
+
+# Among these are musl to look up names, a browser, an image with a shell, and real clients and servers to talk to.
+INTEGRATION_PACKAGES := $(TEST_PACKAGES) apparmor musl-tools docker-registry iptables chromium nghttp2-client openssh-client \
+  openssh-sftp-server python3-aiosmtpd knot busybox-static jq redis-server redis-tools skopeo rsyslog rsyslog-openssl shellcheck
+
+# The long tests also need Vagrant, machines with systemd as init, and real programs for Compose services.
+LONG_TEST_PACKAGES := debootstrap systemd-container vagrant vagrant-libvirt nginx-light iputils-ping libcap2-bin postgresql \
+  python3-flask python3-gunicorn python3-psycopg2 python3-pkg-resources mariadb-server-core mariadb-client sqlite3
+
+# Built once for all checkouts, and linked to build/: the buildpacks lifecycle, an
+# accessibility checker and Prettier from npm, a Debian with systemd, receivers for logs, an S3 server, and an
+# older lattice to upgrade from. None of them is distributed with lattice.
+CACHE     := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/lattice-test
+LIFECYCLE := $(CACHE)/lifecycle-0.20.3
+AXE       := $(CACHE)/axe-4.14.1
+PRETTIER  := $(CACHE)/prettier-3.10.3
+MACHINE   := $(CACHE)/machine-bookworm-3
+FIREWALLS := $(CACHE)/firewalls-bookworm-2
+COLLECTOR := $(CACHE)/collector-0.146.0
+MINIO     := $(CACHE)/minio-2025.01.20.14.49.07
+GITEA     := $(CACHE)/gitea-1.25.5
+DATABASES := $(CACHE)/postgresql-18-valkey-9
+PROMTOOL  := $(CACHE)/promtool
+NFPM      := $(CACHE)/nfpm-2.45.2
+OLDER     := $(CACHE)/base/c70caecc/bin/lattice
+
+$(LIFECYCLE):
+	@echo "building the buildpacks lifecycle"
+	@rm -rf $@.new && mkdir -p $@.new
+	@$(GO) build -C $$(GOFLAGS=-mod=mod $(GO) mod download -json github.com/buildpacks/lifecycle@v0.20.3 | sed -n 's/.*"Dir": "\(.*\)".*/\1/p') \
+	  -ldflags "-s -w -X github.com/buildpacks/lifecycle/cmd.Version=0.20.3" -o $@.new/ ./cmd/lifecycle ./cmd/launcher
+	@mv $@.new $@
+
+$(AXE): PACKAGE = axe-core@4.14.1
+$(PRETTIER): PACKAGE = prettier@3.10.3
+$(AXE) $(PRETTIER):
+	@command -v npm >/dev/null || tool/apt-install npm
+	@rm -rf $@.new && mkdir -p $@.new
+	@cd $@.new && tar xzf "$$(npm pack --silent $(PACKAGE))"
+	@mv $@.new $@
+
+$(COLLECTOR):
+	@echo "building the OpenTelemetry collector's receivers"
+	@mkdir -p $(CACHE)
+	@$(GO) build -C logs/drain/testdata/collector -mod=readonly -o $@.new . && mv $@.new $@
+
+# Installing Debian's package would start a Prometheus server.
+$(PROMTOOL):
+	@echo "unpacking promtool from Debian's package prometheus"
+	@rm -rf $@.new && mkdir -p $@.new && apt-get update -qq && cd $@.new && apt-get download -qq -o APT::Sandbox::User=root prometheus
+	@dpkg-deb --extract $@.new/*.deb $@.new && mv $@.new/usr/bin/promtool $@ && rm -rf $@.new
+
+$(MINIO):
+	@echo "installing MinIO from conda-forge"
+	@rm -rf $@.new && mkdir -p $@.new
+	@micromamba create --yes --quiet --root-prefix $@.new/root --prefix $@.new/env --override-channels --channel conda-forge \
+	  minio-server=$(@:$(CACHE)/minio-%=%)
+	@mv $@.new/env/bin/minio $@ && rm -rf $@.new
+
+$(GITEA):
+	@echo "installing Gitea from conda-forge"
+	@rm -rf $@.new && mkdir -p $@.new
+	@micromamba create --yes --quiet --root-prefix $@.new/root --prefix $@.new/env --override-channels --channel conda-forge \
+	  --no-deps gitea=$(@:$(CACHE)/gitea-%=%)
+	@mv $@.new/env/bin/gitea $@ && rm -rf $@.new
+
+# These programs have their own path built in, so they can't be installed under another name first.
+$(DATABASES)/complete:
+	@echo "installing PostgreSQL 18 and Valkey from conda-forge"
+	@rm -rf $(@D) $(@D).root
+	@micromamba create --yes --quiet --root-prefix $(@D).root --prefix $(@D) --override-channels --channel conda-forge \
+	  postgresql=18 valkey-server=9
+	@rm -rf $(@D).root && touch $@
+
+$(MACHINE):
+	@echo "installing a Debian for machines with systemd"
+	@rm -rf $@.new && mkdir -p $@.new
+	@debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,nftables,iproute2,procps,openssh-server,openssh-client,curl,ca-certificates,btrfs-progs,restic,git \
+	  bookworm $@.new/tree >$@.new/log || { tail $@.new/log; exit 1; }
+	@mv $@.new $@
+
+# The same Debian with other firewalls, which only the tests turn on.
+$(FIREWALLS): | $(MACHINE)
+	@echo "installing Docker, ufw and firewalld in a copy of that Debian"
+	@rm -rf $@.new && cp -a $(MACHINE) $@.new
+	@unshare --mount --pid --fork chroot $@.new/tree sh -ec 'mount -t proc proc /proc; export DEBIAN_FRONTEND=noninteractive; \
+	  printf "#!/bin/sh\nexit 101\n" >/usr/sbin/policy-rc.d; chmod +x /usr/sbin/policy-rc.d; apt-get update; \
+	  apt-get install -y --no-install-recommends docker.io ufw firewalld; apt-get clean; \
+	  systemctl disable docker.service docker.socket containerd firewalld' >$@.new/log 2>&1 || { tail $@.new/log; exit 1; }
+	@mv $@.new $@
+
+need-revision = git cat-file -e '$(1)^{commit}' 2>/dev/null || { \
+	echo "This needs commit $(1) from Git's history, to build an older lattice, and the history isn't here."; \
+	echo "In a shallow clone, run: git fetch --unshallow. In place of an archive, use a clone."; exit 1; }
+
+$(CACHE)/base/%/bin/lattice:
+	@echo "building lattice as it was in revision $*"
+	@rm -rf $(CACHE)/base/$* && mkdir -p $(CACHE)/base/$*
+	@$(call need-revision,$*)
+	@git archive $* | tar -x -C $(CACHE)/base/$*
+	@PATH="$$($(GO) env GOROOT)/bin:$$PATH" $(MAKE) -C $(CACHE)/base/$* build GO=go VERSION=$*
+
+# Debian has no S3 server, Gitea, Valkey or second PostgreSQL. These are empty if there's no micromamba to get them with.
+GIT_SERVER := $(if $(wildcard $(GITEA))$(shell command -v micromamba),$(GITEA))
+MORE_DATABASES := $(if $(wildcard $(DATABASES)/complete)$(shell command -v micromamba),$(DATABASES)/complete)
+S3_SERVER := $(if $(wildcard $(MINIO))$(shell command -v micromamba),$(MINIO))
+
+.PHONY: test-integration-deps
+test-integration-deps: can-run build-deps
+	@tool/apt-install $(INTEGRATION_PACKAGES)
+	@$(MAKE) --silent --jobs=2 $(LIFECYCLE) $(COLLECTOR) $(PROMTOOL)
+	@mkdir -p build && ln -sfn $(LIFECYCLE) build/lifecycle && ln -sfn $(COLLECTOR) build/collector && ln -sfn $(PROMTOOL) build/promtool
+
+.PHONY: test-long-deps
+test-long-deps: test-integration-deps
+	@tool/apt-install $(LONG_TEST_PACKAGES)
+	@$(MAKE) --silent --jobs=2 $(OLDER) $(AXE) $(MACHINE) $(FIREWALLS) $(NFPM) $(S3_SERVER) $(GIT_SERVER) $(MORE_DATABASES)
+	@ln -sfn $(AXE) build/axe && ln -sfn $(MACHINE) build/machine && ln -sfn $(FIREWALLS) build/firewalls && ln -sfn $(CACHE)/base build/base
