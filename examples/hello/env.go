@@ -16,13 +16,20 @@ import (
 const masked = "********"
 
 var (
-	secretName = regexp.MustCompile(`(?i)pass|secret|token|key|credential|private|auth|salt|signature|cookie|webhook|dsn|_pwd?(_|$)`)
+	secretName = regexp.MustCompile(`(?i)pass|secret|token|key|credential|private|auth|salt|signature|cookie|webhook|dsn|_pwd?(_|$)|^pwd?_`)
 
 	// The password ends at the last @ before the query, because people forget to escape the ones inside it.
 	urlPassword = regexp.MustCompile(`(://[^:/\[\s]*:)(?:[^/]*\?[^/]*|[^?]+)@`)
 
+	// These are a token as a URL's only login, and the login in user:password@tcp(host), as MySQL's Go driver takes it.
+	urlToken    = regexp.MustCompile(`(https?://)[^:/?#@\s]+@`)
+	dsnPassword = regexp.MustCompile(`^([^:]*:).*(@(?:tcp|unix)\()`)
+
+	scheme     = regexp.MustCompile(`^[\w+.:-]+://`)
+	nextInList = regexp.MustCompile(`[,;\s][\w+.:-]+://`)
+
 	// These are in query strings, connection strings and command lines.
-	secretParameter = regexp.MustCompile(`(?i)((?:pwd|pass|passwd|password|secret|token|key|sig|signature)=)('[^']*'|"[^"]*"|[^&;\s]+)`)
+	secretParameter = regexp.MustCompile(`(?i)((?:pwd|pass|passwd|password|secret|token|key|sig|signature)(?:=| = )|--password )('[^']*'|"[^"]*"|[^&;\s]+)`)
 )
 
 func envHandler(w http.ResponseWriter, r *http.Request) {
@@ -49,7 +56,7 @@ func envHandler(w http.ResponseWriter, r *http.Request) {
 func mask(value string, secret bool) string {
 	var document any
 	isJSON := json.Unmarshal([]byte(value), &document) == nil
-	isLoginURL := !isJSON && !strings.ContainsAny(value, " \n") && urlPassword.MatchString(value)
+	isLoginURL := scheme.MatchString(value) && !strings.ContainsAny(value, " \n") && urlPassword.MatchString(value)
 
 	switch {
 	case secret && value != "" && !isLoginURL:
@@ -63,8 +70,21 @@ func mask(value string, secret bool) string {
 		return string(text)
 	}
 
-	value = urlPassword.ReplaceAllString(value, "${1}"+masked+"@")
-	return secretParameter.ReplaceAllString(value, "${1}"+masked)
+	return secretParameter.ReplaceAllString(maskLogins(value), "${1}"+masked)
+}
+
+// maskLogins hides the password of each URL in a list.
+func maskLogins(list string) string {
+	if next := nextInList.FindStringIndex(list); next != nil {
+		end := next[0] + 1
+		return maskLogins(list[:end]) + maskLogins(list[end:])
+	}
+
+	if urlPassword.MatchString(list) {
+		return urlPassword.ReplaceAllString(list, "${1}"+masked+"@")
+	}
+	list = urlToken.ReplaceAllString(list, "${1}"+masked+"@")
+	return dsnPassword.ReplaceAllString(list, "${1}"+masked+"${2}")
 }
 
 // maskJSON returns a masked copy of a document. Everything below a secret name is secret, such as the credentials in VCAP_SERVICES.

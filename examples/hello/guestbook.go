@@ -149,6 +149,10 @@ func (g *guestbook) update(change func([]entry) ([]entry, error)) error {
 
 // save replaces the file in one step, so that readers, forks and power cuts never see half of it.
 func (g *guestbook) save(all []entry) error {
+	if len(all) == 0 { // erasing must also work on a full disk
+		return errors.Join(os.RemoveAll(g.path), g.syncDirectory())
+	}
+
 	f, err := os.Create(g.path + ".new")
 	if err != nil {
 		return err
@@ -159,7 +163,10 @@ func (g *guestbook) save(all []entry) error {
 	if err := os.Rename(f.Name(), g.path); err != nil {
 		return err
 	}
+	return g.syncDirectory()
+}
 
+func (g *guestbook) syncDirectory() error {
 	dir, err := os.Open(filepath.Dir(g.path))
 	if err != nil {
 		return err
