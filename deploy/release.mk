@@ -25,7 +25,7 @@ $(NFPM):
 	@mv $@.new/nfpm $@ && rmdir $@.new
 
 # $(call install-manuals,PREFIX) writes the man pages and the shells' completions.
-install-manuals = bin/ltc docs --man $(1)/share/man/man1 && for name in ltc lattice; do \
+install-manuals = umask 022 && bin/ltc docs --man $(1)/share/man/man1 && for name in ltc lattice; do \
 	mkdir -p $(1)/share/bash-completion/completions $(1)/share/zsh/site-functions $(1)/share/fish/vendor_completions.d && \
 	bin/$$name completion bash >$(1)/share/bash-completion/completions/$$name && \
 	bin/$$name completion zsh >$(1)/share/zsh/site-functions/_$$name && \

@@ -33,6 +33,9 @@ func detach(ctx context.Context, st *cmdutil.Streams, c config.Common, tokenFile
 
 	if pid := run.LockOwner(c.DataDir); pid != 0 {
 		st.Info("Lattice is already running (process %d), and keeps the settings that it was started with.", pid)
+		if program, _ := os.Readlink(fmt.Sprintf("/proc/%d/exe", pid)); strings.HasSuffix(program, " (deleted)") {
+			st.Warn("it still runs the build that it was started with: to switch, stop it with 'sudo %s down', and start it again", st.Program)
+		}
 		return nil
 	}
 

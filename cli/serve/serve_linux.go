@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"os"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -24,6 +25,10 @@ import (
 	"lattice/node/config"
 	"lattice/node/run"
 )
+
+// cellUmask replaces the caller's umask, which sudo passes on. With a stricter one, the users of containers couldn't reach their own
+// files. Private files are created with a private mode.
+const cellUmask = 0o022
 
 // Commands returns the commands that run and maintain nodes on this machine.
 func Commands(st *cmdutil.Streams) []*cobra.Command {
@@ -66,6 +71,7 @@ cell of that cluster, its apps keep running.`,
 	cmd.Flags().BoolVar(&sample, "sample", false, "also run a sample app and show its response")
 
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		syscall.Umask(cellUmask)
 		cfg, err := config.Up(cmd.Flags(), f.file)
 		if err == nil {
 			err = cmp.Or(checkNotCompose(cmd, st), checkJoin(cfg.Brain))
@@ -170,6 +176,7 @@ there. It exchanges the token for a certificate, so later starts need neither.`,
 	f.register(cmd.Flags())
 
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		syscall.Umask(cellUmask)
 		cfg, err := config.Cell(cmd.Flags(), f.file)
 		if err == nil && f.detach {
 			err = checkSameFlags(cmd, cfg.Common, nil)

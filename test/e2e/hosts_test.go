@@ -42,6 +42,7 @@ func TestSudoLogsInItsCaller(t *testing.T) {
 	expectText(t, h.hostScript(0, sudo+"up --detach"), "already running", "Logged in ann")
 	h.hostScript(0, ann+"list")
 
+	expectText(t, h.hostScript(0, "cp -p ann/lattice new; mv new ann/lattice; "+sudo+"up --detach"), "still runs the build")
 	expectText(t, h.hostScript(1, ann+"down"), "with sudo")
 	h.hostScript(0, sudo+"down --delete-data")
 	expectText(t, h.hostScript(0, sudo+"up --detach"), "is ready", "Logged in ann")
@@ -49,6 +50,14 @@ func TestSudoLogsInItsCaller(t *testing.T) {
 	if names := h.hostScript(0, ann+"target list --quiet"); names != "default\n" {
 		t.Errorf("ann has the targets %q, want only the new cluster", names)
 	}
+}
+
+// sudo passes its caller's umask on.
+func TestUpWithAStrictUmask(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	h := newLab(t, "a").host("a")
+	expectText(t, h.hostScript(0, "umask 077; '"+h.binary+"' up --detach --sample"), "Hello from hello!")
 }
 
 // The check before the build, 'up' and 'doctor' agree on what is wrong with a machine, and on what to do.
