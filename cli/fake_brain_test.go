@@ -61,6 +61,8 @@ type fakeBrain struct {
 	noImages   bool // the feature is disabled
 	projects   map[string]app.Project
 	network    app.ClusterNetwork
+
+	lastDefaultPlay map[string]chan struct{} // by app; closed when the play has ended
 }
 
 // A step is what happens at one moment.
@@ -82,7 +84,8 @@ type step struct {
 func startFakeBrain(t testing.TB, done func(func())) (b *fakeBrain, url, ca string) {
 	t.Helper()
 	b = &fakeBrain{projects: map[string]app.Project{}, apps: map[string]*app.Status{}, revisions: map[string][]app.Revision{},
-		logs: logstest.Open(t), plays: map[string][]step{}, changed: make(chan struct{}), stop: make(chan struct{})}
+		logs: logstest.Open(t), plays: map[string][]step{}, changed: make(chan struct{}), stop: make(chan struct{}),
+		lastDefaultPlay: map[string]chan struct{}{}}
 	ctx, cancel := context.WithCancel(context.Background())
 	cert, ca := certificate(t)
 
@@ -220,7 +223,20 @@ func (b *fakeBrain) play(moment, name string) {
 
 	holds := b.holds
 	b.holds = nil
+
+	// Compose creates an app and then starts it. The creation's last step must not overwrite the start's.
+	previous := b.lastDefaultPlay[name]
+	ended := make(chan struct{})
+	if !ok {
+		b.lastDefaultPlay[name] = ended
+	}
+
 	b.playing.Go(func() {
+		defer close(ended)
+		if previous != nil {
+			<-previous
+		}
+
 		for i, st := range steps {
 			select {
 			case <-time.After(time.Duration(st.After)):
