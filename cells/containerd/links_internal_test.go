@@ -14,10 +14,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lattice/internal/safefs"
+	"lattice/test/needs"
 )
 
 // Another container replaces a directory of the volume by a link at the worst moment.
 func TestChangeOwnersStaysInTheVolume(t *testing.T) {
+	needs.Root(t)
 	volume, host := t.TempDir(), t.TempDir()
 	marker := filepath.Join(host, "marker")
 	sub := filepath.Join(volume, "sub")
@@ -41,6 +43,7 @@ func TestChangeOwnersStaysInTheVolume(t *testing.T) {
 }
 
 func TestAccountsFileThatIsADevice(t *testing.T) {
+	needs.Root(t)
 	err := safefs.In(t.TempDir(), func(image *safefs.Dir) error {
 		if err := image.Mknod("passwd", unix.S_IFCHR|0o644, unix.Mkdev(0, 999)); err != nil { // has no driver, so opening it fails
 			return err

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lattice/app"
+	"lattice/test/needs"
 )
 
 func TestNamedVolumes(t *testing.T) {
@@ -91,6 +92,7 @@ func TestNamedVolumes(t *testing.T) {
 // NFS mounts are shared, and unmounted with their last holder. A tmpfs replaces
 // the NFS mount.
 func TestMountsAreSharedAndReleased(t *testing.T) {
+	needs.Root(t)
 	state := t.TempDir()
 	v, err := Open(t.TempDir(), state)
 	if err != nil {

@@ -14,10 +14,13 @@ import (
 	"testing"
 
 	"lattice/internal/git"
+	"lattice/test/needs"
 )
 
 func newRepo(t *testing.T) git.Repo {
 	t.Helper()
+	needs.Sandbox(t)
+	needs.Programs(t, "git")
 	r, err := git.Init(t.Context(), filepath.Join(t.TempDir(), "repo"))
 	if err != nil {
 		t.Fatal(err)

@@ -25,6 +25,15 @@ func Root(t testing.TB) {
 	}
 }
 
+// Sandbox skips a test that runs git or a deploy as the brain does, unless that works here. Root confines them, which takes the
+// privileges that Root asks for. Other users need none.
+func Sandbox(t testing.TB) {
+	t.Helper()
+	if os.Geteuid() == 0 {
+		Root(t)
+	}
+}
+
 // Programs skips a test unless all programs are installed. A name without a slash is looked up on the PATH.
 func Programs(t testing.TB, names ...string) {
 	t.Helper()

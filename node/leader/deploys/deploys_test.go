@@ -22,6 +22,7 @@ import (
 	"lattice/app"
 	"lattice/internal/diskspace"
 	"lattice/internal/table"
+	"lattice/test/needs"
 )
 
 // newRunner returns a Runner for files that fail before they need a cluster. test/clustertest has the others.
@@ -75,6 +76,7 @@ func tarOf(files ...string) func(context.Context, io.Writer) error {
 }
 
 func TestHostileRepository(t *testing.T) {
+	needs.Sandbox(t)
 	t.Setenv("BRAIN_SECRET", "hush")
 	r := newRunner(t)
 	dir := t.TempDir()
@@ -125,6 +127,7 @@ func TestHostileRepository(t *testing.T) {
 
 // With half of the files, the apps of the others would be pruned.
 func TestFilesThatBreakOff(t *testing.T) {
+	needs.Sandbox(t)
 	d, err := newRunner(t).Run(t.Context(), Request{Project: "shop", User: "admin", Tar: func(ctx context.Context, w io.Writer) error {
 		return errors.Join(tarOf("a.yaml", "name: a\nimage: x")(ctx, w), errors.New("git has died"))
 	}}, nil)
