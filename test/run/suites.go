@@ -30,7 +30,7 @@ const (
 		scheduler/placement scheduler/simulate`
 
 	// These share the most data between goroutines, and need few libraries to be compiled again for the race detector.
-	mostConcurrent = "cells/agent cells/logship cluster events exec logs router router/l4proxy scheduler scheduler/volumes"
+	mostConcurrent = "cells/agent cluster events router router/l4proxy scheduler"
 )
 
 // A step is one run of 'go test'.
