@@ -3,10 +3,13 @@ package containerd
 import (
 	"strings"
 	"testing"
+
+	"lattice/test/tier"
 )
 
 // The parser needs no AppArmor in the kernel for this.
 func TestAppArmorProfilesCompile(t *testing.T) {
+	tier.Integration(t)
 	if err := runAppArmorParser(t.Context(), "--skip-kernel-load"); err != nil {
 		t.Fatal(err)
 	}

@@ -29,7 +29,8 @@ var (
 	nextInList = regexp.MustCompile(`[,;\s][\w+.:-]+://`)
 
 	// These are in query strings, connection strings and command lines.
-	secretParameter = regexp.MustCompile(`(?i)((?:pwd|pass|passwd|password|secret|token|key|sig|signature)(?:=| = )|--password )('[^']*'|"[^"]*"|[^&;\s]+)`)
+	secretParameter = regexp.MustCompile(
+		`(?i)((?:pwd|pass|passwd|password|secret|token|key|sig|signature)(?:=| = )|--password )('[^']*'|"[^"]*"|[^&;\s]+)`)
 )
 
 func envHandler(w http.ResponseWriter, r *http.Request) {

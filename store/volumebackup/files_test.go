@@ -154,6 +154,7 @@ func read(t *testing.T, f files, name string, offset, length int64) ([]byte, err
 }
 
 func TestFilesAreWrittenWholeOrNotAtAll(t *testing.T) {
+	tier.Integration(t)
 	for name, place := range places {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -50,6 +50,7 @@ func filesIn(t *testing.T, cfg Config) []entry {
 }
 
 func TestARelocationCanBeInterruptedAtEachFile(t *testing.T) {
+	tier.Integration(t)
 	for name, place := range places {
 		t.Run(name, func(t *testing.T) {
 			from := newDirectory(t, nil)
