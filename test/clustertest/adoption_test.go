@@ -12,6 +12,8 @@ import (
 	"lattice/app"
 	"lattice/apply"
 	"lattice/test/clustertest"
+	"lattice/test/needs"
+	"lattice/test/tier"
 )
 
 // An oldBackup is a cluster with the app db on cell a, and a backup of its brain. The app adds a dot to its data whenever it stops.
@@ -180,6 +182,8 @@ func TestAdoptionAfterAMoveFromACellThatIsGone(t *testing.T) {
 }
 
 func TestRestoredBrainFollowsARestoredVolume(t *testing.T) {
+	tier.Integration(t)
+	needs.Root(t)
 	withOldBackup(t, func(t *testing.T, c oldBackup) {
 		ignore := func(app.VolumeProgress) {}
 		former := findVolume(t, c.Cluster, "data").ID
@@ -197,7 +201,11 @@ func TestRestoredBrainFollowsARestoredVolume(t *testing.T) {
 }
 
 // The cell misses the restore, so its instance is a stray when it returns after a failover.
-func TestStrayWhoseVolumeHasLeft(t *testing.T) { clustertest.Virtual(t, testStrayWhoseVolumeHasLeft) }
+func TestStrayWhoseVolumeHasLeft(t *testing.T) {
+	tier.Integration(t)
+	needs.Btrfs(t)
+	clustertest.Virtual(t, testStrayWhoseVolumeHasLeft)
+}
 
 func testStrayWhoseVolumeHasLeft(t *testing.T) {
 	c, nodes := newDiary(t, map[string]app.VolumeSettings{"data": {Copies: new(1)}}, []string{"b"})

@@ -12,9 +12,15 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/test/clustertest"
+	"lattice/test/needs"
+	"lattice/test/tier"
 )
 
-func TestBackupsMoveAndGoMissing(t *testing.T) { clustertest.Virtual(t, testBackupsMoveAndGoMissing) }
+func TestBackupsMoveAndGoMissing(t *testing.T) {
+	tier.Integration(t)
+	needs.Root(t)
+	clustertest.Virtual(t, testBackupsMoveAndGoMissing)
+}
 
 func testBackupsMoveAndGoMissing(t *testing.T) {
 	usb := filepath.Join(t.TempDir(), "usb")

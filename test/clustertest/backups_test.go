@@ -11,6 +11,8 @@ import (
 	"lattice/app"
 	"lattice/store"
 	"lattice/test/clustertest"
+	"lattice/test/needs"
+	"lattice/test/tier"
 )
 
 func createKeeper(t *testing.T, c *clustertest.Cluster, name, cell string) (written string) {
@@ -36,6 +38,8 @@ func backupFails(t *testing.T, c *clustertest.Cluster, volume string) bool {
 }
 
 func TestAPlanCoversLaterVolumesAndOutlastsACell(t *testing.T) {
+	tier.Integration(t)
+	needs.Root(t)
 	clustertest.Virtual(t, testAPlanCoversLaterVolumesAndOutlastsACell)
 }
 
@@ -96,6 +100,8 @@ func testAPlanCoversLaterVolumesAndOutlastsACell(t *testing.T) {
 }
 
 func TestPlansOfOlderVersionsGoOnWithArchives(t *testing.T) {
+	tier.Integration(t)
+	needs.Root(t)
 	clustertest.Virtual(t, testPlansOfOlderVersionsGoOnWithArchives)
 }
 
@@ -152,6 +158,8 @@ func testPlansOfOlderVersionsGoOnWithArchives(t *testing.T) {
 }
 
 func TestEditorsCannotDeleteTheBackupsOfAnAdminsPlan(t *testing.T) {
+	tier.Integration(t)
+	needs.Root(t)
 	clustertest.Virtual(t, testEditorsCannotDeleteTheBackupsOfAnAdminsPlan)
 }
 

@@ -11,6 +11,8 @@ import (
 	"lattice/app"
 	"lattice/apply"
 	"lattice/test/clustertest"
+	"lattice/test/needs"
+	"lattice/test/tier"
 )
 
 // order gives an order to a Compose service, and returns its first instance once that is carried out.
@@ -118,6 +120,8 @@ func testServicesOnALostMachine(t *testing.T) {
 }
 
 func TestVolumeTransfersKeepTheContainer(t *testing.T) {
+	tier.Integration(t)
+	needs.Root(t)
 	clustertest.Virtual(t, testVolumeTransfersKeepTheContainer)
 }
 

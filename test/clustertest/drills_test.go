@@ -13,6 +13,8 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/test/clustertest"
+	"lattice/test/needs"
+	"lattice/test/tier"
 )
 
 // failDrill runs a drill of shop, which must fail with a text, and returns its state.
@@ -30,7 +32,11 @@ func hasDrillAlert(t *testing.T, c *clustertest.Cluster) bool {
 	})
 }
 
-func TestRestoreDrills(t *testing.T) { clustertest.Virtual(t, testRestoreDrills) }
+func TestRestoreDrills(t *testing.T) {
+	tier.Integration(t)
+	needs.Root(t)
+	clustertest.Virtual(t, testRestoreDrills)
+}
 
 func testRestoreDrills(t *testing.T) {
 	c := clustertest.New(t)

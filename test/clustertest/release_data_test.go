@@ -20,6 +20,8 @@ import (
 	"lattice/app"
 	"lattice/apply"
 	"lattice/test/clustertest"
+	"lattice/test/needs"
+	"lattice/test/tier"
 )
 
 const migratingFile = `name: shop
@@ -102,6 +104,8 @@ func (s *migratingShop) expectSchema(want string) {
 }
 
 func TestRestoringDataUndoesAMigration(t *testing.T) {
+	tier.Integration(t)
+	needs.Btrfs(t)
 	t.Parallel()
 	for name, tt := range map[string]struct {
 		env     map[string]string
@@ -154,6 +158,8 @@ func pushDatabase(t *testing.T, c *clustertest.Cluster, env ...string) {
 }
 
 func TestAnAutomaticUpdateOnlyRestoresWhatNobodyElseWrote(t *testing.T) {
+	tier.Integration(t)
+	needs.Btrfs(t)
 	t.Parallel()
 	for what, tt := range map[string]struct {
 		failure                            string

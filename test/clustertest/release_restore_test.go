@@ -12,10 +12,14 @@ import (
 	"lattice/app"
 	"lattice/test/clustertest"
 	"lattice/test/fakehost"
+	"lattice/test/needs"
+	"lattice/test/tier"
 )
 
 // The volumes keep two snapshots, so the third failure would push out the snapshot that matters.
 func TestAppRestoresTheDataFromBeforeSeveralFailures(t *testing.T) {
+	tier.Integration(t)
+	needs.Btrfs(t)
 	clustertest.Virtual(t, func(t *testing.T) {
 		s := newMigratingShop(t)
 		failAndRestore := func(versions ...string) {
@@ -39,6 +43,8 @@ func TestAppRestoresTheDataFromBeforeSeveralFailures(t *testing.T) {
 }
 
 func TestRestoreKeepsTheWritesSinceARecovery(t *testing.T) {
+	tier.Integration(t)
+	needs.Btrfs(t)
 	clustertest.Virtual(t, func(t *testing.T) {
 		s := newMigratingShop(t)
 		file := strings.Replace(migratingFile, "[database],", `[database], environment: ["CONVERT=${DB:-}", "FAIL=${DB:+1}"],`, 1)
@@ -64,6 +70,8 @@ func TestRestoreKeepsTheWritesSinceARecovery(t *testing.T) {
 }
 
 func TestFailingSnapshotLeavesAWayForward(t *testing.T) {
+	tier.Integration(t)
+	needs.Btrfs(t)
 	clustertest.Virtual(t, func(t *testing.T) {
 		s := newMigratingShop(t)
 		must(0, s.up(map[string]string{"JOB": "old"}))(t)
@@ -83,6 +91,8 @@ func TestFailingSnapshotLeavesAWayForward(t *testing.T) {
 
 // After a fault, the apps and the data have both gone back, or neither has and a second attempt works.
 func TestFaultsDuringARestore(t *testing.T) {
+	tier.Integration(t)
+	needs.Btrfs(t)
 	t.Parallel()
 	for name, tt := range map[string]struct {
 		failover, stored bool

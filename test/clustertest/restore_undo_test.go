@@ -12,10 +12,16 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/test/clustertest"
+	"lattice/test/needs"
+	"lattice/test/tier"
 )
 
 // A restore keeps what it replaces, whether that is a plain volume of a project or an app's volume with snapshots.
-func TestARestoreCanBeUndone(t *testing.T) { clustertest.Virtual(t, testARestoreCanBeUndone) }
+func TestARestoreCanBeUndone(t *testing.T) {
+	tier.Integration(t)
+	needs.Btrfs(t)
+	clustertest.Virtual(t, testARestoreCanBeUndone)
+}
 
 func testARestoreCanBeUndone(t *testing.T) {
 	c := clustertest.New(t)
@@ -77,6 +83,8 @@ func testARestoreCanBeUndone(t *testing.T) {
 }
 
 func TestCopiesGoOnAfterARestoreIsUndone(t *testing.T) {
+	tier.Integration(t)
+	needs.Btrfs(t)
 	clustertest.Virtual(t, testCopiesGoOnAfterARestoreIsUndone)
 }
 
@@ -107,6 +115,8 @@ func testCopiesGoOnAfterARestoreIsUndone(t *testing.T) {
 }
 
 func TestAFailedRestoreLeavesNoSpare(t *testing.T) {
+	tier.Integration(t)
+	needs.Root(t)
 	clustertest.Virtual(t, func(t *testing.T) {
 		c := clustertest.New(t)
 		ctx := t.Context()

@@ -12,6 +12,8 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/test/clustertest"
+	"lattice/test/needs"
+	"lattice/test/tier"
 )
 
 // addSaveHook gives the notebook db a hook that writes "saved", and then fails. The result counts the hook's runs.
@@ -34,7 +36,11 @@ func addSaveHook(t *testing.T, c *clustertest.Cluster) *atomic.Int32 {
 	return &runs
 }
 
-func TestHookRunsBeforeSnapshots(t *testing.T) { clustertest.Virtual(t, testHookRunsBeforeSnapshots) }
+func TestHookRunsBeforeSnapshots(t *testing.T) {
+	tier.Integration(t)
+	needs.Btrfs(t)
+	clustertest.Virtual(t, testHookRunsBeforeSnapshots)
+}
 
 func testHookRunsBeforeSnapshots(t *testing.T) {
 	c := newSnapshotCluster(t, "a")
@@ -72,6 +78,8 @@ func testHookRunsBeforeSnapshots(t *testing.T) {
 }
 
 func TestBackupOutlastsAFailedHook(t *testing.T) {
+	tier.Integration(t)
+	needs.Root(t)
 	clustertest.Virtual(t, testBackupOutlastsAFailedHook)
 }
 

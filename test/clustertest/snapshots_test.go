@@ -91,7 +91,11 @@ func snapshotNames(t *testing.T, c *clustertest.Cluster, volume string, kind app
 	return names
 }
 
-func TestSnapshots(t *testing.T) { clustertest.Virtual(t, testSnapshots) }
+func TestSnapshots(t *testing.T) {
+	tier.Integration(t)
+	needs.Btrfs(t)
+	clustertest.Virtual(t, testSnapshots)
+}
 
 func testSnapshots(t *testing.T) {
 	c := newSnapshotCluster(t, "a", "b")
@@ -189,6 +193,8 @@ func waitForChoice(t *testing.T, c *clustertest.Cluster, name string) {
 }
 
 func TestAFailedUpdateLeavesTheChoiceToTheUser(t *testing.T) {
+	tier.Integration(t)
+	needs.Btrfs(t)
 	t.Parallel()
 	for _, compose := range []bool{false, true} {
 		runVirtual(t, map[bool]string{false: "app", true: "service"}[compose], func(t *testing.T) {
@@ -243,6 +249,8 @@ func TestAFailedUpdateLeavesTheChoiceToTheUser(t *testing.T) {
 }
 
 func TestDataGoesBackWithTheRevision(t *testing.T) {
+	tier.Integration(t)
+	needs.Btrfs(t)
 	clustertest.Virtual(t, testDataGoesBackWithTheRevision)
 }
 
@@ -312,7 +320,11 @@ func testAnUpdateThatTurnsSnapshotsOnGetsOne(t *testing.T) {
 }
 
 // The brain records a move before the new cell has opened the volumes.
-func TestSnapshotRightAfterAMove(t *testing.T) { clustertest.Virtual(t, testSnapshotRightAfterAMove) }
+func TestSnapshotRightAfterAMove(t *testing.T) {
+	tier.Integration(t)
+	needs.Btrfs(t)
+	clustertest.Virtual(t, testSnapshotRightAfterAMove)
+}
 
 func testSnapshotRightAfterAMove(t *testing.T) {
 	c, _ := newDiary(t, map[string]app.VolumeSettings{"data": {Copies: new(1)}}, []string{"b"})
@@ -332,7 +344,11 @@ func testSnapshotRightAfterAMove(t *testing.T) {
 }
 
 // The delays cover the last round of a move, after which the old cell must not take a snapshot.
-func TestSnapshotsDuringMoves(t *testing.T) { clustertest.Virtual(t, testSnapshotsDuringMoves) }
+func TestSnapshotsDuringMoves(t *testing.T) {
+	tier.Integration(t)
+	needs.Btrfs(t)
+	clustertest.Virtual(t, testSnapshotsDuringMoves)
+}
 
 func testSnapshotsDuringMoves(t *testing.T) {
 	c, nodes := newDiary(t, map[string]app.VolumeSettings{"data": {Copies: new(1)}}, []string{"b"})

@@ -90,7 +90,10 @@ func TestUploadedDeploys(t *testing.T) {
 	expectApps("after a service was left out", "web.shop")
 }
 
-func TestVolumeImports(t *testing.T) { clustertest.Virtual(t, testVolumeImports) }
+func TestVolumeImports(t *testing.T) {
+	needs.Root(t)
+	clustertest.Virtual(t, testVolumeImports)
+}
 
 func testVolumeImports(t *testing.T) {
 	c := clustertest.New(t)

@@ -14,6 +14,8 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/test/clustertest"
+	"lattice/test/needs"
+	"lattice/test/tier"
 )
 
 // diary serves the file in each of its volumes, and /add/TEXT appends to them. It appends a period as it stops.
@@ -93,7 +95,11 @@ func moveVolume(t *testing.T, c *clustertest.Cluster, name, cell string) {
 }
 
 // A group with an image and a plain directory moves as a whole, with its snapshots and with what the app writes as it stops.
-func TestMoveOfAMixedGroup(t *testing.T) { clustertest.Virtual(t, testMoveOfAMixedGroup) }
+func TestMoveOfAMixedGroup(t *testing.T) {
+	tier.Integration(t)
+	needs.Btrfs(t)
+	clustertest.Virtual(t, testMoveOfAMixedGroup)
+}
 
 func testMoveOfAMixedGroup(t *testing.T) {
 	c, _ := newDiary(t, map[string]app.VolumeSettings{"data": {Snapshots: new(true)}}, []string{"b"})
@@ -113,7 +119,11 @@ func testMoveOfAMixedGroup(t *testing.T) {
 	})
 }
 
-func TestDrainTakesVolumesAlong(t *testing.T) { clustertest.Virtual(t, testDrainTakesVolumesAlong) }
+func TestDrainTakesVolumesAlong(t *testing.T) {
+	tier.Integration(t)
+	needs.Btrfs(t)
+	clustertest.Virtual(t, testDrainTakesVolumesAlong)
+}
 
 func testDrainTakesVolumesAlong(t *testing.T) {
 	c, nodes := newDiary(t, map[string]app.VolumeSettings{"data": {Copies: new(1)}}, []string{"b"}, "--drain-on-stop")
@@ -148,6 +158,8 @@ func testDrainTakesVolumesAlong(t *testing.T) {
 
 // The volume's cell comes back when it's no longer a copy, with a snapshot that it never sent.
 func TestFormerPrimaryKeepsAnUnsentSnapshot(t *testing.T) {
+	tier.Integration(t)
+	needs.Btrfs(t)
 	clustertest.Virtual(t, testFormerPrimaryKeepsAnUnsentSnapshot)
 }
 
@@ -180,7 +192,11 @@ func testFormerPrimaryKeepsAnUnsentSnapshot(t *testing.T) {
 	}
 }
 
-func TestFailoverOnRequest(t *testing.T) { clustertest.Virtual(t, testFailoverOnRequest) }
+func TestFailoverOnRequest(t *testing.T) {
+	tier.Integration(t)
+	needs.Btrfs(t)
+	clustertest.Virtual(t, testFailoverOnRequest)
+}
 
 func testFailoverOnRequest(t *testing.T) {
 	c, nodes := newDiary(t, map[string]app.VolumeSettings{"data": {Copies: new(1)}}, []string{"b"})

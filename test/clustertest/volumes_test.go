@@ -11,6 +11,8 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/test/clustertest"
+	"lattice/test/needs"
+	"lattice/test/tier"
 )
 
 // keeper is a program that prints the content of a file in its volume, and writes it if it is new.
@@ -50,6 +52,8 @@ func findVolume(t *testing.T, c *clustertest.Cluster, name string) app.VolumeSta
 //
 //test:race
 func TestVolumeTransfers(t *testing.T) {
+	tier.Integration(t)
+	needs.Root(t)
 	clustertest.Virtual(t, testVolumeTransfers)
 }
 
@@ -174,6 +178,8 @@ func testVolumeTransfers(t *testing.T) {
 }
 
 func TestPlannedBackupsDontWaitForOtherProjects(t *testing.T) {
+	tier.Integration(t)
+	needs.Root(t)
 	clustertest.Virtual(t, testPlannedBackupsDontWaitForOtherProjects)
 }
 

@@ -1,6 +1,7 @@
 package porttest
 
 import (
+	"errors"
 	"net"
 	"testing"
 
@@ -26,6 +27,9 @@ func Silent(t testing.TB) (ln net.Listener, answer func()) {
 			_ = raw.Control(func(fd uintptr) {
 				err = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, filter)
 			})
+		}
+		if errors.Is(err, unix.EPERM) {
+			t.Skip("this kernel only lets privileged users filter a TCP socket")
 		}
 		if err != nil {
 			t.Error(err)
