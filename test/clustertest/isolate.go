@@ -1,6 +1,7 @@
 package clustertest
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"runtime"
@@ -21,9 +22,9 @@ func IsolateNetwork() {
 		return
 	}
 
-	err := enableLoopback()
-	if err == nil {
-		err = unix.Exec("/proc/self/exe", os.Args, append(os.Environ(), isolatedEnv+"=1"))
+	self, err := os.Executable() // /proc/self/exe would rename the process
+	if err = errors.Join(err, enableLoopback()); err == nil {
+		err = unix.Exec(self, os.Args, append(os.Environ(), isolatedEnv+"=1"))
 	}
 	panic(fmt.Errorf("run the tests in their own network: %w", err))
 }
