@@ -16,6 +16,7 @@ import (
 	"lattice/test/fakehost"
 
 	"lattice/app/wire"
+	"lattice/test/needs"
 )
 
 func TestTaskKeepsItsResult(t *testing.T) {
@@ -81,12 +82,11 @@ func TestTaskStartsOnceWheneverTheCellIsInterrupted(t *testing.T) {
 }
 
 func TestBuildIsFrozenWhileRoomIsMade(t *testing.T) {
+	needs.Root(t)
 	for _, helps := range []bool{true, false} {
 		subScenario(t, fmt.Sprint("cleaning helps=", helps), func(c *cell) {
 			dir := c.TempDir()
-			if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=8m"); err != nil {
-				c.Skip("a small disk needs root:", err)
-			}
+			c.must(syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=8m"))
 			defer func() {
 				c.stop()
 				c.must(syscall.Unmount(dir, syscall.MNT_DETACH))

@@ -55,7 +55,9 @@ func VirtualWithSeed(t *testing.T, seed uint64, test func(*testing.T)) {
 	}()
 
 	now := time.Now()
+	var skipped bool
 	synctest.Test(t, func(t *testing.T) {
+		defer func() { skipped = t.Skipped() }()
 		pprof.SetGoroutineLabels(pprof.WithLabels(t.Context(), pprof.Labels("test", t.Name())))
 		time.Sleep(time.Until(now))
 		t.Cleanup(func() { time.Sleep(lingerTime) })
@@ -70,6 +72,9 @@ func VirtualWithSeed(t *testing.T, seed uint64, test func(*testing.T)) {
 		w.seed = seed
 		test(t)
 	})
+	if skipped {
+		t.SkipNow() // synctest reports a skipped test as passed
+	}
 }
 
 // watchClock ends the process unless moved is set again and again, until stop is called. A hung bubble can't be ended
