@@ -18,8 +18,9 @@ const masked = "********"
 var (
 	secretName = regexp.MustCompile(`(?i)pass|secret|token|key|credential|private|auth|salt|signature|cookie|webhook|dsn|_pwd?(_|$)|^pwd?_`)
 
-	// The password ends at the last @ before the query, because people forget to escape the ones inside it.
-	urlPassword = regexp.MustCompile(`(://[^:/\[\s]*:)(?:[^/]*\?[^/]*|[^?]+)@`)
+	// The password ends at the last @ before the query, because people forget to escape the ones inside it. If there is none before the
+	// query, and no port follows the colon, then the question mark is part of the password, too.
+	urlPassword = regexp.MustCompile(`(://[^:/\[\s]*:)(?:[^/]*\?[^/]*|[^?]+|\d*[^\d/?\s,]\S*)@`)
 
 	// These are a token as a URL's only login, and the login in user:password@tcp(host), as MySQL's Go driver takes it.
 	urlToken    = regexp.MustCompile(`(https?://)[^:/?#@\s]+@`)

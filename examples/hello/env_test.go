@@ -29,6 +29,7 @@ func TestEnvMasksSecrets(t *testing.T) {
 		{"REDIS_URL", "redis://:hunter2@cache", "redis://:*@cache"},
 		{"UNESCAPED", "smtp://ann@example.com:a@b/c#d%@mail", "smtp://ann@example.com:*@mail"},
 		{"QUESTION_MARK", "redis://:a@b?c@cache/0", "redis://:*@cache/0"},
+		{"SLASH_AND_QUESTION_MARK", "redis://:1a/b?c@cache/0", "redis://:*@cache/0"},
 		{"LIKE_A_PARAMETER", "redis://:abckey=def@cache", "redis://:*@cache"},
 		{"JDBC_URL", "jdbc:postgresql://db/app?password=hunter2&ssl=true", "jdbc:postgresql://db/app?password=*&ssl=true"},
 		{"AT_IN_PARAMETER", "postgres://db:5432/app?password=a@b", "postgres://db:5432/app?password=*"},

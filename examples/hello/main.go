@@ -10,7 +10,7 @@
 //	/healthz   health check: ok, or 503 between ?set=false and ?set=true
 //	/ready     readiness check, likewise
 //
-// These paths simulate misbehaving apps:
+// These paths simulate misbehaving apps, and only work from localhost:
 //
 //	/eat?mb=N   allocates and holds memory
 //	/fill?mb=N  writes a file of this size

@@ -70,12 +70,42 @@ func TestPages(t *testing.T) {
 	}
 	for _, c := range cases {
 		rec := httptest.NewRecorder()
-		h.handler().ServeHTTP(rec, httptest.NewRequest("GET", c.path, nil))
+		req := httptest.NewRequest("GET", c.path, nil)
+		req.RemoteAddr = "127.0.0.1:1234"
+		h.handler().ServeHTTP(rec, req)
 		if rec.Code != c.status || !strings.Contains(rec.Body.String(), c.want) {
 			t.Errorf("%s: got %d %q, want %d %q", c.path, rec.Code, rec.Body, c.status, c.want)
 		}
 		if c.path == "/env?json=true" && !json.Valid(rec.Body.Bytes()) {
 			t.Errorf("%s: not JSON: %s", c.path, rec.Body)
+		}
+	}
+}
+
+func TestOnlyLocalhostCanUseUpMemory(t *testing.T) {
+	for _, c := range []struct {
+		name, forwardedFor, site string
+		status                   int
+	}{
+		{"through the router", "127.0.0.1", "", 200},
+		{"typed into a browser", "::1", "none", 200},
+		{"past the router", "", "", 403},
+		{"another machine", "192.168.1.7", "", 403},
+		{"behind a local proxy", "192.168.1.7, 127.0.0.1", "", 403},
+		{"made up, behind a local proxy", "127.0.0.1, 192.168.1.7, 127.0.0.1", "", 403},
+		{"an image on a web page", "127.0.0.1", "cross-site", 403},
+		{"another app's page", "127.0.0.1", "same-site", 403},
+	} {
+		in := fromEnv(getenv(nil))
+		req := httptest.NewRequest("GET", "/eat?mb=1", nil)
+		req.Header.Set("X-Forwarded-For", c.forwardedFor)
+		req.Header.Set("Sec-Fetch-Site", c.site)
+		rec := httptest.NewRecorder()
+		in.handler().ServeHTTP(rec, req)
+
+		hasEaten := len(in.faults.eaten) > 0
+		if rec.Code != c.status || hasEaten != (c.status == 200) {
+			t.Errorf("%s: got %d and %d MiB, want %d", c.name, rec.Code, len(in.faults.eaten), c.status)
 		}
 	}
 }

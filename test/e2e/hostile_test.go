@@ -166,7 +166,12 @@ func TestHostileApps(t *testing.T) {
 	}
 
 	h.ltc("create", "eater", "lattice/hello", "-m", "64")
-	h.get("eater."+domain, "/eat?mb=500")
+	for _, path := range []string{"/eat?mb=1", "/fill?mb=1", "/fork"} {
+		if code, body, err := h.get("eater."+domain, path); code != 403 {
+			t.Errorf("%s from the network: %d %s %v", path, code, body, err)
+		}
+	}
+	h.ask("127.0.0.1", "http://eater."+domain+"/eat?mb=500", nil)
 	h.waitFor(40*time.Second, "eater", "it runs out of memory", func(in app.Instance) bool {
 		return in.Crashes > 0 && strings.Contains(in.Reason, "ran out of memory: the limit is 64 MiB")
 	})
@@ -175,7 +180,7 @@ func TestHostileApps(t *testing.T) {
 	report("one eats memory")
 
 	h.ltc("create", "filler", "lattice/hello", "-d", "64")
-	if code, body, err := h.get("filler."+domain, "/fill?mb=130"); code != 200 {
+	if code, body, err := h.ask("127.0.0.1", "http://filler."+domain+"/fill?mb=130", nil); code != 200 {
 		t.Errorf("fill: %d %s %v", code, body, err)
 	}
 
@@ -195,7 +200,7 @@ func TestHostileApps(t *testing.T) {
 	report("one fills its disk")
 
 	h.ltc("create", "forker", "lattice/hello", "-m", "1G")
-	h.get("forker."+domain, "/fork")
+	h.ask("127.0.0.1", "http://forker."+domain+"/fork", nil)
 	report("one is about to fork")
 
 	eventually(t, 30*time.Second, "it has all the processes it may have", func() string {
