@@ -72,17 +72,17 @@ func LeaveHome() {
 // LogIn makes t the user's current target, and keeps their other logins. previous is the name of the target that was current, or "" if that
 // was none or the same.
 func (u *User) LogIn(ctx context.Context, t cmdutil.Target) (previous string, err error) {
-	return u.ask(ctx, request{Target: t})
+	return u.runChild(ctx, request{Target: t})
 }
 
 // Forget removes the target that LogIn has saved for url, if there is one.
 func (u *User) Forget(ctx context.Context, url string) error {
-	_, err := u.ask(ctx, request{Target: cmdutil.Target{URL: url}, Forget: true})
+	_, err := u.runChild(ctx, request{Target: cmdutil.Target{URL: url}, Forget: true})
 	return err
 }
 
-// ask has a child process carry out r as the user, and returns its output.
-func (u *User) ask(ctx context.Context, r request) (string, error) {
+// runChild has a child process carry out r as the user, and returns its output.
+func (u *User) runChild(ctx context.Context, r request) (string, error) {
 	if !filepath.IsAbs(u.Home) {
 		return "", errors.New("the user's home directory is unknown")
 	}
