@@ -30,7 +30,6 @@ import (
 const (
 	stepsPerRound = 10
 	roundsPerSeed = 15
-	fixedSeeds    = 6 // in each 'make test'
 )
 
 var (
@@ -40,9 +39,17 @@ var (
 )
 
 //test:race
-func TestSimulation(t *testing.T) {
+func TestSimulation(t *testing.T) { simulateSeeds(t, 1, 2) }
+
+//test:race
+func TestSimulationWithMoreSeeds(t *testing.T) {
+	tier.Integration(t)
+	simulateSeeds(t, 3, 4, 5, 6)
+}
+
+func simulateSeeds(t *testing.T, seeds ...uint64) {
 	t.Parallel()
-	for seed := uint64(1); seed <= fixedSeeds; seed++ {
+	for _, seed := range seeds {
 		t.Run(fmt.Sprint("SEED=", seed), func(t *testing.T) {
 			t.Parallel()
 			simulate(t, seed, &summary{Kinds: map[string]int{}})

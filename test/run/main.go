@@ -116,10 +116,13 @@ func goTest(s step, selected selection, dir string) (*exec.Cmd, error) {
 		return nil, err
 	}
 
-	// Go's tools are faster if they collect garbage less often. The tests themselves keep the default.
-	script := "unset GOGC\ncase ${PWD#\"$LATTICE_TEST_ROOT\"/} in\n"
+	script := "case ${PWD#\"$LATTICE_TEST_ROOT\"/} in\n"
 	for pkg, names := range selected {
-		script += fmt.Sprintf("%s) exec \"$@\" '-test.run=^(%s)$' ;;\n", pkg, strings.Join(names, "|"))
+		script += pkg + ") "
+		if !s.collectsLessIn(pkg) {
+			script += "unset GOGC; "
+		}
+		script += fmt.Sprintf("exec \"$@\" '-test.run=^(%s)$' ;;\n", strings.Join(names, "|"))
 	}
 	wrapper := filepath.Join(dir, "exec")
 	if err := os.WriteFile(wrapper, []byte(script+"esac\n"), 0o600); err != nil {

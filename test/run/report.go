@@ -10,13 +10,15 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 )
 
-// slowSeconds is the duration from which a test gets its own line of progress.
-const slowSeconds = 10
+// progressInterval is the silence after which the next test that passes gets a line of progress.
+const progressInterval = 10 * time.Second
 
 // An event is a line of 'go test -json', as described by 'go doc test2json'.
 type event struct {
+	Time    time.Time
 	Action  string
 	Package string
 	Test    string // empty for the package as a whole
@@ -30,6 +32,8 @@ type report struct {
 	passed  int                  // top-level tests
 	failed  []string             // top-level tests, and packages that failed outside a test
 	skipped map[string]selection // tests and subtests, by reason
+
+	lastProgress time.Time
 }
 
 func newReport(out io.Writer) *report {
@@ -102,8 +106,9 @@ func (r *report) endTest(p *packageRun, e event) {
 		}
 	case isTopLevel:
 		r.passed++
-		if e.Elapsed >= slowSeconds {
-			fmt.Fprintf(r.out, "ok   %s (%.0f s)\n", name, e.Elapsed)
+		if e.Time.Sub(r.lastProgress) >= progressInterval {
+			fmt.Fprintf(r.out, "ok   %s (%d more in this package)\n", name, len(p.unfinished))
+			r.lastProgress = e.Time
 		}
 	}
 }
@@ -111,6 +116,7 @@ func (r *report) endTest(p *packageRun, e event) {
 func (r *report) endPackage(p *packageRun, e event) {
 	if e.Action == "pass" && len(p.unfinished) == 0 {
 		fmt.Fprintf(r.out, "ok   %s (%.0f s)\n", p.name, e.Elapsed)
+		r.lastProgress = e.Time
 		return
 	}
 

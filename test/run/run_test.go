@@ -135,6 +135,20 @@ func TestARunReportsAllThatWentWrong(t *testing.T) {
 	}
 }
 
+func TestProgressOnlyFillsSilence(t *testing.T) {
+	events := `{"Time":"2027-01-01T00:00:00Z","Action":"pass","Package":"lattice/a","Test":"TestA"}
+		{"Time":"2027-01-01T00:00:09Z","Action":"pass","Package":"lattice/a","Test":"TestB"}
+		{"Time":"2027-01-01T00:00:10Z","Action":"pass","Package":"lattice/a","Test":"TestC"}
+		{"Time":"2027-01-01T00:00:11Z","Action":"pass","Package":"lattice/a","Elapsed":11}`
+	want := "ok   a TestA (2 more in this package)\nok   a TestC (0 more in this package)\nok   a (11 s)\n"
+
+	var out strings.Builder
+	err := newReport(&out).read(strings.NewReader(events), selection{"a": {"TestA", "TestB", "TestC"}})
+	if err != nil || out.String() != want {
+		t.Errorf("got %q and the error %v, want %q", &out, err, want)
+	}
+}
+
 func TestSkipsOnlyFailInCI(t *testing.T) {
 	r := newReport(io.Discard)
 	if !r.summarize(true) {

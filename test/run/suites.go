@@ -149,6 +149,10 @@ func (t test) wantsRace() bool {
 // racesInCI reports whether 'make test-integration' repeats the test with the race detector.
 func (t test) racesInCI() bool { return t.tier == unmarked && t.isIn(mostConcurrent) && t.wantsRace() }
 
+// collectsLessIn reports whether a package's tests get the same high GOGC as Go's tools. Their heaps are small, so by default the collector
+// would run all the time. But bin/lattice must run as it does for users, and the race detector needs the memory itself.
+func (s step) collectsLessIn(pkg string) bool { return !s.race && !test{pkg: pkg}.isIn(endToEnd) }
+
 func (s step) buildTags() (tags []string) {
 	if s.race {
 		tags = append(tags, "race")
