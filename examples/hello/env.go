@@ -18,16 +18,18 @@ const masked = "********"
 var (
 	secretName = regexp.MustCompile(`(?i)pass|secret|token|key|credential|private|auth|salt|signature|cookie|webhook|dsn|_pwd?(_|$)|^pwd?_`)
 
-	// The password ends at the last @ before the query, because people forget to escape the ones inside it. If there is none before the
-	// query, and no port follows the colon, then the question mark is part of the password, too.
-	urlPassword = regexp.MustCompile(`(://[^:/\[\s]*:)(?:[^/]*\?[^/]*|[^?]+|\d*[^\d/?\s,]\S*)@`)
+	// People forget to escape passwords, so one ends at the last @ that isn't in a parameter's value. That may hide too much.
+	urlPassword = regexp.MustCompile(`(://[^:/\[\s]*:)(?:[^?]*\?[^=]*|[^/]*\?[^/]*|[^?]+|\d*[^\d/?\s,]\S*)@`)
 
 	// These are a token as a URL's only login, and the login in user:password@tcp(host), as MySQL's Go driver takes it.
 	urlToken    = regexp.MustCompile(`(https?://)[^:/?#@\s]+@`)
-	dsnPassword = regexp.MustCompile(`^([^:]*:).*(@(?:tcp|unix)\()`)
+	dsnPassword = regexp.MustCompile(`^([^:]*:).*(@(?:tcp\(|unix\(|/\w*(?:\?|$)))`)
 
 	scheme     = regexp.MustCompile(`^[\w+.:-]+://`)
 	nextInList = regexp.MustCompile(`[,;\s][\w+.:-]+://`)
+
+	// In a connection string with semicolons, a password may contain spaces.
+	passwordField = regexp.MustCompile(`(?i)(;\s*(?:pwd|password) ?= ?)[^;'"\s][^;]*`)
 
 	// These are in query strings, connection strings and command lines.
 	secretParameter = regexp.MustCompile(
@@ -72,7 +74,8 @@ func mask(value string, secret bool) string {
 		return string(text)
 	}
 
-	return secretParameter.ReplaceAllString(maskLogins(value), "${1}"+masked)
+	value = passwordField.ReplaceAllString(maskLogins(value), "${1}"+masked)
+	return secretParameter.ReplaceAllString(value, "${1}"+masked)
 }
 
 // maskLogins hides the password of each URL in a list.

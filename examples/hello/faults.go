@@ -1,14 +1,11 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 )
@@ -18,6 +15,7 @@ const maxMB = 1 << 20
 
 // faults are the ways in which an instance misbehaves on request.
 type faults struct {
+	allowHarm bool
 	unready   atomic.Bool
 	unhealthy atomic.Bool
 
@@ -28,36 +26,20 @@ type faults struct {
 func (f *faults) register(mux *http.ServeMux) {
 	mux.HandleFunc("/healthz", toggle(&f.unhealthy))
 	mux.HandleFunc("/ready", toggle(&f.unready))
-	mux.HandleFunc("/eat", localOnly(withMB(f.eat)))
-	mux.HandleFunc("/fill", localOnly(withMB(fill)))
-	mux.HandleFunc("/fork", localOnly(forkHandler))
+	mux.HandleFunc("/eat", f.harmful(withMB(f.eat)))
+	mux.HandleFunc("/fill", f.harmful(withMB(fill)))
+	mux.HandleFunc("/fork", f.harmful(forkHandler))
 }
 
-// localOnly guards a path that can harm the whole machine. It refuses other machines, and web pages in the user's own browser.
-func localOnly(next http.HandlerFunc) http.HandlerFunc {
+// harmful guards a path that can exhaust the whole machine, because the app has no login.
+func (f *faults) harmful(next http.HandlerFunc) http.HandlerFunc {
+	if f.allowHarm {
+		return next
+	}
 	return func(w http.ResponseWriter, r *http.Request) {
-		site := r.Header.Get("Sec-Fetch-Site")
-		isFromPage := site != "" && site != "none"
-		if isFromPage || !isFromLoopback(r) {
-			http.Error(w, r.URL.Path+" only works from localhost. On the router's machine, use curl with --connect-to ::127.0.0.1:",
-				http.StatusForbidden)
-			return
-		}
-		next(w, r)
+		http.Error(w, r.URL.Path+" is off, because it can exhaust the machine. To turn it on, set ALLOW_HARM=1 in the app's environment.",
+			http.StatusForbidden)
 	}
-}
-
-// isFromLoopback reports whether the client, and each proxy in front of the router, has a loopback address.
-// The router drops an X-Forwarded-For that a client has made up.
-func isFromLoopback(r *http.Request) bool {
-	peer, _, _ := net.SplitHostPort(r.RemoteAddr)
-	forwarded := strings.Join(r.Header.Values("X-Forwarded-For"), ",")
-	for address := range strings.SplitSeq(cmp.Or(forwarded, peer), ",") {
-		if !net.ParseIP(strings.TrimSpace(address)).IsLoopback() {
-			return false
-		}
-	}
-	return true
 }
 
 // toggle responds ok, or 503 between ?set=false and ?set=true.

@@ -10,7 +10,7 @@
 //	/healthz   health check: ok, or 503 between ?set=false and ?set=true
 //	/ready     readiness check, likewise
 //
-// These paths simulate misbehaving apps, and only work from localhost:
+// These paths simulate misbehaving apps, and need ALLOW_HARM=1 in the environment:
 //
 //	/eat?mb=N   allocates and holds memory
 //	/fill?mb=N  writes a file of this size
@@ -78,7 +78,7 @@ func fromEnv(getenv func(string) string) instance {
 		port:      or("PORT"),
 		start:     time.Now(),
 		exit:      make(chan int, 1),
-		faults:    &faults{},
+		faults:    &faults{allowHarm: getenv("ALLOW_HARM") == "1"},
 		guestbook: openGuestbook(volumePath),
 	}
 

@@ -41,7 +41,7 @@ func TestFromEnv(t *testing.T) {
 
 func TestPages(t *testing.T) {
 	t.Setenv("HELLO_TEST", "a=b")
-	h := fromEnv(getenv(map[string]string{"INSTANCE_INDEX": "2", "INSTANCE_GUID": "some-guid", "PORT": "9000",
+	h := fromEnv(getenv(map[string]string{"INSTANCE_INDEX": "2", "INSTANCE_GUID": "some-guid", "PORT": "9000", "ALLOW_HARM": "1",
 		"VCAP_APPLICATION": `{"application_name":"web"}`}))
 	cases := []struct {
 		path   string
@@ -70,9 +70,7 @@ func TestPages(t *testing.T) {
 	}
 	for _, c := range cases {
 		rec := httptest.NewRecorder()
-		req := httptest.NewRequest("GET", c.path, nil)
-		req.RemoteAddr = "127.0.0.1:1234"
-		h.handler().ServeHTTP(rec, req)
+		h.handler().ServeHTTP(rec, httptest.NewRequest("GET", c.path, nil))
 		if rec.Code != c.status || !strings.Contains(rec.Body.String(), c.want) {
 			t.Errorf("%s: got %d %q, want %d %q", c.path, rec.Code, rec.Body, c.status, c.want)
 		}
@@ -82,31 +80,12 @@ func TestPages(t *testing.T) {
 	}
 }
 
-func TestOnlyLocalhostCanUseUpMemory(t *testing.T) {
-	for _, c := range []struct {
-		name, forwardedFor, site string
-		status                   int
-	}{
-		{"through the router", "127.0.0.1", "", 200},
-		{"typed into a browser", "::1", "none", 200},
-		{"past the router", "", "", 403},
-		{"another machine", "192.168.1.7", "", 403},
-		{"behind a local proxy", "192.168.1.7, 127.0.0.1", "", 403},
-		{"made up, behind a local proxy", "127.0.0.1, 192.168.1.7, 127.0.0.1", "", 403},
-		{"an image on a web page", "127.0.0.1", "cross-site", 403},
-		{"another app's page", "127.0.0.1", "same-site", 403},
-	} {
-		in := fromEnv(getenv(nil))
-		req := httptest.NewRequest("GET", "/eat?mb=1", nil)
-		req.Header.Set("X-Forwarded-For", c.forwardedFor)
-		req.Header.Set("Sec-Fetch-Site", c.site)
-		rec := httptest.NewRecorder()
-		in.handler().ServeHTTP(rec, req)
-
-		hasEaten := len(in.faults.eaten) > 0
-		if rec.Code != c.status || hasEaten != (c.status == 200) {
-			t.Errorf("%s: got %d and %d MiB, want %d", c.name, rec.Code, len(in.faults.eaten), c.status)
-		}
+// TestHostileApps in test/e2e checks /fork, where a limit would contain it.
+func TestHarmIsOffByDefault(t *testing.T) {
+	for _, value := range []string{"", "0"} {
+		in := fromEnv(getenv(map[string]string{"ALLOW_HARM": value}))
+		visit(t, in, curl, "/eat?mb=1", "", 403, "set ALLOW_HARM=1")
+		visit(t, in, curl, "/fill?mb=1", "", 403, "set ALLOW_HARM=1")
 	}
 }
 

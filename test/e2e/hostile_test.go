@@ -165,13 +165,12 @@ func TestHostileApps(t *testing.T) {
 		good.report(t, while, 100*time.Millisecond)
 	}
 
-	h.ltc("create", "eater", "lattice/hello", "-m", "64")
-	for _, path := range []string{"/eat?mb=1", "/fill?mb=1", "/fork"} {
-		if code, body, err := h.get("eater."+domain, path); code != 403 {
-			t.Errorf("%s from the network: %d %s %v", path, code, body, err)
-		}
+	if code, body, err := h.get("good."+domain, "/fork"); code != 403 {
+		t.Fatalf("a fork bomb without ALLOW_HARM: %d %s %v", code, body, err)
 	}
-	h.ask("127.0.0.1", "http://eater."+domain+"/eat?mb=500", nil)
+
+	h.ltc("create", "eater", "lattice/hello", "-e", "ALLOW_HARM=1", "-m", "64")
+	h.get("eater."+domain, "/eat?mb=500")
 	h.waitFor(40*time.Second, "eater", "it runs out of memory", func(in app.Instance) bool {
 		return in.Crashes > 0 && strings.Contains(in.Reason, "ran out of memory: the limit is 64 MiB")
 	})
@@ -179,8 +178,8 @@ func TestHostileApps(t *testing.T) {
 	h.ltc("remove", "eater")
 	report("one eats memory")
 
-	h.ltc("create", "filler", "lattice/hello", "-d", "64")
-	if code, body, err := h.ask("127.0.0.1", "http://filler."+domain+"/fill?mb=130", nil); code != 200 {
+	h.ltc("create", "filler", "lattice/hello", "-e", "ALLOW_HARM=1", "-d", "64")
+	if code, body, err := h.get("filler."+domain, "/fill?mb=130"); code != 200 {
 		t.Errorf("fill: %d %s %v", code, body, err)
 	}
 
@@ -199,8 +198,8 @@ func TestHostileApps(t *testing.T) {
 	h.ltc("remove", "filler")
 	report("one fills its disk")
 
-	h.ltc("create", "forker", "lattice/hello", "-m", "1G")
-	h.ask("127.0.0.1", "http://forker."+domain+"/fork", nil)
+	h.ltc("create", "forker", "lattice/hello", "-e", "ALLOW_HARM=1", "-m", "1G")
+	h.get("forker."+domain, "/fork")
 	report("one is about to fork")
 
 	eventually(t, 30*time.Second, "it has all the processes it may have", func() string {
