@@ -182,17 +182,23 @@ func (h *host) nft(args ...string) string {
 	return string(out)
 }
 
+// hangTimeout ends a command that hangs. It is no check of speed: on a busy machine, a backup can take minutes.
+const hangTimeout = 10 * time.Minute
+
 // lattice runs the binary to its end.
 func (h *host) lattice(args ...string) (code int, stdout, stderr string) {
 	var out, errs bytes.Buffer
 	cmd := h.command(h.binary, args...)
 	cmd.Stdout = &out
 	cmd.Stderr = &errs
-	timer := time.AfterFunc(3*time.Minute, func() { cmd.Process.Kill() })
+	timer := time.AfterFunc(hangTimeout, func() { cmd.Process.Kill() })
 	defer timer.Stop()
 
 	if err := cmd.Run(); err != nil && cmd.ProcessState == nil {
 		h.t.Fatalf("run lattice: %v", err)
+	}
+	if !timer.Stop() {
+		fmt.Fprintf(&errs, "the test killed this command after %v\n", hangTimeout)
 	}
 	return cmd.ProcessState.ExitCode(), out.String(), errs.String()
 }
