@@ -14,30 +14,32 @@ import (
 	"lattice/test/tier"
 )
 
+// backends has a function that prepares each backend. Its result begins a term, after the one before has been closed.
+var backends = map[string]func(*testing.T) func() store.Backend{
+	"file": func(t *testing.T) func() store.Backend {
+		path := filepath.Join(t.TempDir(), "brain.db")
+		return func() store.Backend {
+			f, err := store.OpenFile(path)
+			check(t, err)
+			return f
+		}
+	},
+	"etcd": func(t *testing.T) func() store.Backend {
+		c := newCluster(t, 3)
+		leader := c.brains[0]
+		return func() (term store.Backend) { // each time on another brain
+			eventually(t, "hand over", func() error { return leader.HandOver(t.Context()) })
+			leader, term = c.elect(c.brains...)
+			return term
+		}
+	},
+}
+
 // TestBackends holds both backends to the contract of store.Backend.
 func TestBackends(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel()
-	// Each returns a function that begins a term, after the one before has been closed.
-	for name, prepare := range map[string]func(*testing.T) func() store.Backend{
-		"file": func(t *testing.T) func() store.Backend {
-			path := filepath.Join(t.TempDir(), "brain.db")
-			return func() store.Backend {
-				f, err := store.OpenFile(path)
-				check(t, err)
-				return f
-			}
-		},
-		"etcd": func(t *testing.T) func() store.Backend {
-			c := newCluster(t, 3)
-			leader := c.brains[0]
-			return func() (term store.Backend) { // each time on another brain
-				eventually(t, "hand over", func() error { return leader.HandOver(t.Context()) })
-				leader, term = c.elect(c.brains...)
-				return term
-			}
-		},
-	} {
+	for name, prepare := range backends {
 		t.Run(name, func(t *testing.T) {
 			begin := prepare(t)
 			for _, test := range []func(*testing.T, store.Backend) table.Batch{prefixes, emptyAndDeleted, concurrentCommits} {
@@ -58,7 +60,6 @@ func TestBackends(t *testing.T) {
 				check(t, b.Commit(want))
 				check(t, b.Close())
 			}
-			largestBatch(t, begin)
 		})
 	}
 }
@@ -107,6 +108,17 @@ func concurrentCommits(t *testing.T, b store.Backend) table.Batch {
 	}
 	writers.Wait()
 	return want
+}
+
+// With the race detector, etcd would need a quiet machine to commit this much within its timeout.
+//
+//test:norace
+func TestLargestBatch(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	for name, prepare := range backends {
+		t.Run(name, func(t *testing.T) { largestBatch(t, prepare(t)) })
+	}
 }
 
 // largestBatch tries again in a new term, because on an overloaded machine a commit of this size can cause an election.

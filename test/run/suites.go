@@ -118,7 +118,7 @@ func longSteps(chosen []string) ([]step, error) {
 			race:    true,
 		},
 		{
-			// With the race detector, three members need both cores to commit the largest batch within a term.
+			// With the race detector, each cluster of three members needs much of a core.
 			name:    "etcd with the race detector",
 			selects: func(t test) bool { return withRace(t) && t.isIn(etcd) },
 			flags:   "-timeout=30m",
