@@ -191,7 +191,12 @@ func TestHostileApps(t *testing.T) {
 	h.waitFor(40*time.Second, "filler", "it runs again, with an empty disk", func(in app.Instance) bool {
 		return in.State == app.Running && in.DiskBytes > 0 && in.DiskBytes < 1<<20
 	})
-	if out := h.ltc("status", "filler"); !strings.Contains(out, "last crash: used 13") {
+
+	// The cell may measure the file while it's still growing.
+	out := h.ltc("status", "filler")
+	_, crash, _ := strings.Cut(out, "last crash: used ")
+	var usedMiB int
+	if _, err := fmt.Sscanf(crash, "%d", &usedMiB); err != nil || usedMiB < 64 || usedMiB >= 140 {
 		t.Errorf("status of filler:\n%s", out)
 	}
 
