@@ -18,7 +18,7 @@ import (
 const (
 	listenersDelay    = time.Second     // after it became healthy; the delay then doubles
 	listenersInterval = time.Minute     // at most
-	listenersPause    = 2 * time.Second // while its checks fail
+	listenersPause    = 2 * time.Second // at most, while its checks fail
 )
 
 // watchListeners keeps the reported listeners up to date until ctx is done. isNew says that the process has just started.
@@ -100,13 +100,14 @@ func (t *target) Explain(ctx context.Context, c app.Check, err error) error {
 	}
 
 	port := health.Port(c, t.s.Attachment)
-	if time.Since(t.scannedAt) >= listenersPause {
+	pause := min(t.Age()/10, listenersPause) // a young process may be about to listen, and its start timeout may be short
+	if time.Since(t.scannedAt) >= pause {
 		dialing, stop := context.WithTimeout(ctx, app.DefaultCheckTimeout)
 		defer stop()
 
-		refused := port
-		if t.in.agent.prober.ProbeTCP(dialing, t.s.Attachment.IP, port) == nil {
-			refused = 0
+		refused := 0
+		if t.in.agent.prober.Refuses(dialing, t.s.Attachment.IP, port) {
+			refused = port
 		}
 		t.closed = t.in.scanListeners(ctx, t.s, refused)
 		t.scannedAt = time.Now()

@@ -73,3 +73,29 @@ func testClosedPort(t *testing.T) {
 		return in.Cause == "" && in.Reason == "" && len(in.Listeners) == 2 && len(in.ClosedPorts) == 0
 	})
 }
+
+// TestLateListenerIsNamed starts an app that opens the wrong port shortly before its start timeout.
+func TestLateListenerIsNamed(t *testing.T) { clustertest.Virtual(t, testLateListenerIsNamed) }
+
+func testLateListenerIsNamed(t *testing.T) {
+	c := clustertest.New(t)
+	c.AddCell("a")
+	right, wrong := clustertest.Port(t), clustertest.Port(t)
+	c.Program("late", func(p *clustertest.Process) int {
+		p.Sleep(850 * time.Millisecond)
+		p.Bind(wrong)
+		<-p.Stopped
+		return 0
+	})
+
+	spec := app.Spec{Image: clustertest.Image, Ports: []int{right}, Command: []string{"late"}, StartTimeout: app.Duration(time.Second)}
+	if _, err := c.CreateApp(t.Context(), app.App{Name: "late", Spec: spec, Scale: app.Scale{Instances: 1}}); err != nil {
+		t.Fatal(err)
+	}
+
+	want := fmt.Sprintf("not healthy within 1s: nothing listens on port %d, but late does on port %d", right, wrong)
+	c.Wait("the reason is "+want, func() bool {
+		instances := c.Status("late").Instances
+		return len(instances) == 1 && instances[0].Reason == want
+	})
+}

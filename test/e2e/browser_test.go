@@ -54,7 +54,8 @@ func newBrowser(h *host, url string) *browser {
 		chromedp.IgnoreCertErrors, chromedp.Flag("disable-dev-shm-usage", true),
 		chromedp.Flag("enable-precise-memory-info", true), chromedp.Flag("renderer-process-limit", "1"),
 		chromedp.ModifyCmdFunc(func(cmd *exec.Cmd) {
-			inside := h.command(cmd.Path, cmd.Args[1:]...)
+			// With CAP_SYS_NICE, Chromium raises its own priority, and starves the tests beside it.
+			inside := h.command("setpriv", append([]string{"--bounding-set=-sys_nice", cmd.Path}, cmd.Args[1:]...)...)
 			cmd.Path = inside.Path
 			cmd.Args = inside.Args
 			cmd.Env = inside.Env

@@ -54,7 +54,7 @@ func TestExplain(t *testing.T) {
 
 	h.ltc("create", "nowhere", "lattice/hello", "-m", "900G", "--no-wait")
 	h.ltc("create", "noport", "lattice/hello", "-p", "8080,9999", "-M", "9999", "--start-timeout", "1s", "--no-wait")
-	h.ltc("create", "elsewhere", "lattice/hello", "-e", "PORT=3000", "--start-timeout", "1s", "--no-wait")
+	h.ltc("create", "elsewhere", "lattice/hello", "-e", "PORT=3000", "--start-timeout", "10s", "--no-wait")
 	h.lattice("run", "lattice/hello", "--name", "job", "--", "/nope") // fails
 	h.ltc("create", "crasher", "lattice/hello")
 
@@ -78,13 +78,13 @@ func TestExplain(t *testing.T) {
 		{"noport", false, "not healthy within 1s: nothing listens on port 9999",
 			"instance 0 crashed: not healthy within 1s", "lattice update noport -M PORT"},
 		{"elsewhere", false, "nothing listens on port 8080, but hello does on port 3000",
-			"instance 0 crashed: not healthy within 1s", "lattice update elsewhere -p 3000"},
+			"instance 0 crashed: not healthy within 10s", "lattice update elsewhere -p 3000"},
 		{"crasher", true, "instance 0 is running, but crashed 1 time before; last time: exited with code 3",
 			"instance 0 crashed: exited with code 3", "lattice logs crasher -i 0"},
 		{"job", false, "job failed: start command", "failed: ", "lattice logs job"},
 		{"one", true, "one is healthy", "joined: at ", ""},
 	} {
-		eventually(t, 60*time.Second, "the story of "+tt.app, func() string {
+		eventually(t, 3*time.Minute, "the story of "+tt.app, func() string {
 			s := h.explain(tt.app)
 			step := slices.ContainsFunc(s.History, func(st explain.Step) bool { return strings.Contains(st.Text, tt.step) })
 			next := tt.next == "" || slices.ContainsFunc(s.Suggestions, func(a explain.Suggestion) bool {

@@ -35,7 +35,7 @@ type startup struct {
 }
 
 func (s *startup) next(age time.Duration) plan {
-	p := plan{check: s.check, delay: s.delay, explain: age+s.delay >= min(s.longest, s.limit)}
+	p := plan{check: s.check, delay: s.delay, explain: true, explainFrom: min(s.longest, s.limit)}
 	if s.delay > 0 && age > s.limit/2 {
 		p.work = s.work
 	}

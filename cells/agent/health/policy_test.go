@@ -60,6 +60,7 @@ type script struct {
 	began       time.Time
 	from, until time.Duration
 	listensFrom time.Duration
+	probeTime   time.Duration
 	did         func(age time.Duration, probes int) Sample
 	probes      int
 }
@@ -72,6 +73,7 @@ func (*script) Explain(context.Context, app.Check, error) error { return errors.
 
 func (s *script) Probe(context.Context, app.Check) error {
 	s.probes++
+	time.Sleep(s.probeTime)
 	if s.Age() < s.from || s.Age() >= s.until {
 		return errRefused
 	}
@@ -95,6 +97,7 @@ func TestVerdicts(t *testing.T) {
 		{"a quick start", Startup(plain), script{from: 40 * time.Millisecond, until: never}, "healthy/.", 40 * time.Millisecond},
 		{"no start", Startup(plain), script{}, "starting/starting unhealthy/start-timeout.", time.Minute},
 		{"a fixed limit", UntilPassing(check, 5*time.Second), script{}, "starting/starting unhealthy/start-timeout.", 5 * time.Second},
+		{"a slow probe", UntilPassing(check, time.Second), script{probeTime: 2 * time.Second}, "unhealthy/start-timeout.", 2 * time.Second},
 		{"hangs", Liveness(check), script{until: 5 * time.Minute}, "unhealthy/unhealthy.", 375 * time.Second},
 		{"one failure", Liveness(check), script{from: 30 * time.Second, until: never}, "", 0},
 		{"warms up", Readiness(plain, false), script{from: time.Minute, until: never}, "unhealthy/ unhealthy/unready healthy/", time.Minute},

@@ -104,6 +104,15 @@ func (p *Prober) ProbeTCP(ctx context.Context, ip netip.Addr, port int) error {
 	return c.Close()
 }
 
+// Refuses reports whether a port refuses connections. A port that doesn't answer in time, as on an overloaded app, doesn't count.
+func (p *Prober) Refuses(ctx context.Context, ip netip.Addr, port int) bool {
+	c, err := p.dial(ctx, "tcp", netip.AddrPortFrom(ip, uint16(port)).String())
+	if err == nil {
+		_ = c.Close()
+	}
+	return errors.Is(err, syscall.ECONNREFUSED)
+}
+
 func (p *Prober) probeHTTP(ctx context.Context, ip netip.Addr, port int, c app.Check, as routedRequest) error {
 	accepted, err := app.ParseStatusCodes(c.StatusCodes)
 	if err != nil {

@@ -60,6 +60,24 @@ func TestProbeHTTP(t *testing.T) {
 	}
 }
 
+func TestOnlyAClosedPortRefuses(t *testing.T) {
+	l := serve(t, http.NotFound)
+	open := l.Ports[0].Container
+	p := NewProber(nil, nil)
+	if p.Refuses(t.Context(), l.IP, open) {
+		t.Error("an open port refuses")
+	}
+	if !p.Refuses(t.Context(), l.IP, 0) { // nothing can listen on port 0
+		t.Error("a closed port doesn't refuse")
+	}
+
+	expired, cancel := context.WithTimeout(t.Context(), 0)
+	defer cancel()
+	if p.Refuses(expired, l.IP, open) {
+		t.Error("a timeout counts as a refusal")
+	}
+}
+
 func TestProbePort(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -55,6 +55,7 @@ type plan struct {
 	work  *workWatch // looks for signs of work during the delay; may be nil
 
 	explain      bool          // a failure will be shown to users
+	explainFrom  time.Duration // the age before which no failure is shown; a probe may end much later than planned
 	needListener bool          // skip the probe unless the container listens
 	limit        time.Duration // give the probe up after this time; 0 leaves it to the check's timeout
 }
@@ -105,7 +106,7 @@ func (p plan) probe(ctx context.Context, t Target) error {
 	}
 
 	err := t.Probe(ctx, p.check)
-	if err != nil && p.explain {
+	if err != nil && p.explain && t.Age() >= p.explainFrom {
 		return t.Explain(ctx, p.check, err)
 	}
 	return err
