@@ -19,6 +19,7 @@ import (
 
 	"lattice/app"
 	"lattice/registry"
+	"lattice/test/tier"
 )
 
 // A stored image is an image, or an index of others that may be indexes, too.
@@ -40,6 +41,7 @@ func (s *stored) keep(all map[*stored]bool) {
 // TestPruneKeepsImagesWhole stores random graphs of images, of which some are in use: prune deletes
 // exactly what doesn't belong to an image that stays, however deep it is inside it.
 func TestPruneKeepsImagesWhole(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	for seed := range uint64(5) {
 		r := rand.New(rand.NewPCG(seed, 0))

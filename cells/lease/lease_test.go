@@ -21,6 +21,7 @@ import (
 
 	"lattice/app"
 	"lattice/app/wire"
+	"lattice/test/tier"
 )
 
 // A world is cells whose requests reach each other's handlers, in a bubble with a simulated clock. The cell "a" is the
@@ -419,6 +420,7 @@ func TestDamagedFilePermitsNothing(t *testing.T) {
 
 // Whatever happens to messages and processes, the instance is cut off while both witnesses report the brain's current fence.
 func TestNeverServesWhenFenced(t *testing.T) {
+	tier.Integration(t)
 	checked := 0
 	for seed := range uint64(20) {
 		inLeasedWorld(t, func(w *world) {

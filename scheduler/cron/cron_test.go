@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 func parseTime(text string) time.Time {
@@ -52,6 +53,7 @@ func TestCronNext(t *testing.T) {
 // TestCronClockChanges checks around all kinds of clock changes that a time of the day is due once a
 // day, as soon as clocks have reached it, and that what runs every hour leaves no gap.
 func TestCronClockChanges(t *testing.T) {
+	tier.Integration(t)
 	for _, zone := range []string{
 		"Africa/Cairo", "Africa/Casablanca", "America/Asuncion", "America/Havana", "America/New_York", "America/Nuuk", "America/Santiago",
 		"America/Scoresbysund", "America/St_Johns", "Antarctica/Troll", "Asia/Beirut", "Asia/Gaza", "Asia/Jerusalem", "Atlantic/Azores",

@@ -10,6 +10,7 @@ import (
 
 	"lattice/app"
 	"lattice/scheduler/placement"
+	"lattice/test/tier"
 )
 
 // randomCluster is a simulated cluster that changes at random.
@@ -35,6 +36,7 @@ type randomCluster struct {
 // all constraints hold, and no healthy instance was stopped without need. All seeds but
 // the first have failed before. make fuzz tries others.
 func FuzzPlanInvariants(f *testing.F) {
+	tier.Integration(f)
 	f.Add(uint64(1), false, false)
 	f.Add(uint64(3665236701612179375), true, false)
 	f.Add(uint64(18059834634562897191), true, false)

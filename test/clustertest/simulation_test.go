@@ -39,12 +39,12 @@ var (
 )
 
 //test:race
-func TestSimulation(t *testing.T) { simulateSeeds(t, 1, 2) }
+func TestSimulation(t *testing.T) { simulateSeeds(t, 1) }
 
 //test:race
 func TestSimulationWithMoreSeeds(t *testing.T) {
 	tier.Integration(t)
-	simulateSeeds(t, 3, 4, 5, 6)
+	simulateSeeds(t, 2, 3, 4, 5, 6)
 }
 
 func simulateSeeds(t *testing.T, seeds ...uint64) {

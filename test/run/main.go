@@ -131,6 +131,7 @@ func goTest(s step, selected selection, dir string) (*exec.Cmd, error) {
 
 	cmd := exec.Command("go", "test", "-json", "-count=1", "-vet=off", "-exec", "sh '"+wrapper+"'")
 	cmd.Env = append(os.Environ(), "GOGC=400", "LATTICE_TEST_ROOT="+root)
+	cmd.Args = append(cmd.Args, "-toolexec=env GOMAXPROCS=1") // several compilers run at once, and each is most efficient with one thread
 	cmd.Args = append(cmd.Args, strings.Fields(s.flags)...)
 	if s.bundle {
 		cmd.Args = append(cmd.Args, "-tags=bundle,nomsgpack")

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/test/tier"
 )
 
 // A story is a list of inputs for a new instance. After INPUT=SUMMARY, the status must be SUMMARY. Jobs come to rest after each input.
@@ -114,6 +115,7 @@ func TestRestartAfterEveryEvent(t *testing.T) {
 
 // Here, inputs also arrive while jobs are half done.
 func TestRandomInputs(t *testing.T) {
+	tier.Integration(t)
 	kinds := []string{"app", "app freezes", "app stops checked", "service no", "service freezes checked", "service stops", "task"}
 	words := append(slices.Sorted(maps.Keys(inputs)), "0s", "0s", "0s", "1s", "1s", "30s", "30s", "31s", "1m", "start", "renew", "unsuspend")
 

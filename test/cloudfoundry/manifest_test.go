@@ -49,7 +49,7 @@ func TestSampleManifests(t *testing.T) {
 	}
 
 	ann := p.addUser("ann", "editor", "agency")
-	files := try(filepath.Glob("testdata/manifests/*.yml")).or(t)
+	files := try(filepath.Glob("../../cloudfoundry/testdata/manifests/*.yml")).or(t)
 	if len(files) < 30 {
 		t.Fatalf("got only %d manifests", len(files))
 	}

@@ -1,3 +1,5 @@
+// These tests drive whole clusters through Cloud Foundry's API. Beside the unit tests of package cloudfoundry, they would make
+// Go compile the brain a second time, in every tier.
 package cloudfoundry_test
 
 import (
