@@ -17,15 +17,6 @@ import (
 	"lattice/store/storetest"
 )
 
-// Patterns returns the methods and paths of the API.
-func Patterns() []string {
-	var all []string
-	for _, r := range routes() {
-		all = append(all, r.pattern)
-	}
-	return all
-}
-
 func TestUnusedSSHCodesAreLimitedForEachUser(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var codes sshCodes

@@ -21,6 +21,15 @@ const (
 	public // needs no login
 )
 
+// Patterns returns the API's routes as patterns of http.ServeMux, such as "GET /v3/apps/{guid}". It includes the unsupported ones.
+func Patterns() []string {
+	var patterns []string
+	for _, r := range routes() {
+		patterns = append(patterns, r.pattern)
+	}
+	return patterns
+}
+
 // routes returns all paths. cloudfoundry.org documents them, apart from the log cache's.
 func routes() []route {
 	return append(unsupportedRoutes(), []route{
