@@ -20,10 +20,6 @@ import (
 
 const (
 	keepalive         = 25 * time.Second // also lets a peer that has restarted find us again
-	maxMTU            = 9000
-	minMTU            = 576
-	overhead4         = 60 // of WireGuard, with the outer header
-	overhead6         = 80
 	unreachableMetric = 9999
 )
 
@@ -34,12 +30,11 @@ type tunnel struct {
 	tun       *os.File // of wireguard-go; nil: the kernel's WireGuard, or no tunnel
 	stop      func()   // ends wireguard-go
 
-	config  *control.Config // nil: there is no tunnel
-	link    netlink.Link
-	wg      *wgctrl.Client
-	peers   map[wgtypes.Key]cells.Peer // as they were set
-	mtu     int
-	linkMTU int // smallest one of the links to peers when mtu was set
+	config *control.Config // nil: there is no tunnel
+	link   netlink.Link
+	wg     *wgctrl.Client
+	peers  map[wgtypes.Key]cells.Peer // as they were set
+	mtu    mtuChoice
 }
 
 // apply brings the tunnel in line with the configuration. Peers that didn't
@@ -92,7 +87,7 @@ func (t *tunnel) open(name string) (err error) {
 	}
 
 	t.peers = map[wgtypes.Key]cells.Peer{}
-	t.mtu = 0
+	t.mtu = mtuChoice{}
 	t.link, err = netlink.LinkByName(name)
 	return err
 }
@@ -180,7 +175,7 @@ func (t *tunnel) setPeers() error {
 			return errors.Join(append(errs, err)...)
 		}
 		t.peers = want
-		t.mtu = 0
+		t.mtu = mtuChoice{}
 	}
 	return errors.Join(errs...)
 }
@@ -244,49 +239,28 @@ func (t *tunnel) unreachable() *netlink.Route {
 	return &netlink.Route{Dst: toIPNet(t.config.Range), Type: unix.RTN_UNREACHABLE, Priority: unreachableMetric}
 }
 
-// fitMTU sets the largest MTU that fits through the links to all peers, as far as the kernel knows. A path MTU that the
-// kernel has discovered is kept until a link or peer changes, even after the kernel forgets the value, because TCP
-// stalls at each rediscovery.
+// fitMTU gives the interface the MTU that chooseMTU finds for the current routes.
 func (t *tunnel) fitMTU() error {
-	mtu, linkMTU := maxMTU-overhead6, maxMTU
+	var paths []peerPath
 	for _, p := range t.peers {
 		if !p.Endpoint.IsValid() {
 			continue
 		}
 
-		rs, err := netlink.RouteGet(p.Endpoint.Addr().AsSlice())
-		if err != nil || len(rs) == 0 {
-			continue // it can't be reached at the moment
-		}
-
-		l, err := netlink.LinkByIndex(rs[0].LinkIndex)
+		found, err := pathTo(p.Endpoint.Addr())
 		if err != nil {
 			return err
 		}
+		paths = append(paths, found)
+	}
 
-		path, overhead := l.Attrs().MTU, overhead4
-		linkMTU = min(linkMTU, path)
-		if rs[0].MTU > 0 {
-			path = min(path, rs[0].MTU)
+	mtu := chooseMTU(t.mtu, paths)
+	if mtu.tunnel != t.mtu.tunnel {
+		if err := netlink.LinkSetMTU(t.link, mtu.tunnel); err != nil {
+			return fmt.Errorf("set the MTU of the tunnel: %w", err)
 		}
-		if p.Endpoint.Addr().Is6() {
-			overhead = overhead6
-		}
-		mtu = min(mtu, path-overhead)
 	}
-
-	if t.mtu != 0 && linkMTU == t.linkMTU {
-		mtu = min(mtu, t.mtu)
-	}
-	if mtu = max(mtu, minMTU); mtu == t.mtu {
-		return nil
-	}
-	if err := netlink.LinkSetMTU(t.link, mtu); err != nil {
-		return fmt.Errorf("set the MTU of the tunnel: %w", err)
-	}
-
 	t.mtu = mtu
-	t.linkMTU = linkMTU
 	return nil
 }
 
@@ -295,7 +269,7 @@ func (t *tunnel) status() *control.Tunnel {
 		return nil
 	}
 
-	s := &control.Tunnel{Kernel: t.stop == nil, MTU: t.mtu}
+	s := &control.Tunnel{Kernel: t.stop == nil, MTU: t.mtu.tunnel}
 	d, err := t.wg.Device(t.config.Interface)
 	if err != nil {
 		return s

@@ -261,6 +261,10 @@ func TestTunnel(t *testing.T) {
 	mustReach("after a new key")
 
 	b.cell.ip("link set uplink down")
+	b.apply()
+	if mtu := b.fitMTU(); mtu != 1440 {
+		t.Errorf("without a link the MTU is %d, want 1440", mtu)
+	}
 	if err := a.reaches(b, time.Second); err == nil {
 		t.Error("a cell is reached without a link")
 	}
