@@ -173,22 +173,25 @@ func SaveTargets(ts targetConfig) error {
 	return nil
 }
 
-// ForgetTargets removes the targets that match from the target file, and the file if no other target is left.
+// ForgetTargets removes the targets that match from the target file, and the file if no other target is left. A symbolic link stays.
 func ForgetTargets(matches func(Target) bool) error {
 	ts, err := LoadTargets()
 	if err != nil {
 		return err
 	}
 
-	maps.DeleteFunc(ts.Targets, func(_ string, t Target) bool { return matches(t) })
-	if len(ts.Targets) > 0 {
-		return SaveTargets(ts)
-	}
-
 	path, err := TargetPath()
 	if err != nil {
 		return err
 	}
+
+	maps.DeleteFunc(ts.Targets, func(_ string, t Target) bool { return matches(t) })
+	_, err = os.Readlink(path)
+	isLink := err == nil
+	if len(ts.Targets) > 0 || isLink {
+		return SaveTargets(ts)
+	}
+
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -197,7 +200,8 @@ func ForgetTargets(matches func(Target) bool) error {
 	return nil
 }
 
-// writeSecret atomically replaces a file that only its owner may read.
+// writeSecret atomically replaces a file that only its owner may read. If path is a symbolic link, as dotfile managers create them, the
+// link stays and its destination is replaced.
 func writeSecret(path string, data []byte) error {
 	dir := filepath.Dir(path)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -205,6 +209,10 @@ func writeSecret(path string, data []byte) error {
 	}
 	if err := os.Chmod(dir, 0o700); err != nil {
 		return err
+	}
+
+	if resolved, err := filepath.EvalSymlinks(path); err == nil {
+		path = resolved
 	}
 	return atomicfile.WriteFile(path, data)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -39,6 +40,38 @@ func TestSaveTargetKeepsOthers(t *testing.T) {
 	if err != nil || len(left) > 0 {
 		t.Errorf("left behind %v, %v", left, err)
 	}
+}
+
+func TestLinkedTargetFile(t *testing.T) {
+	home := t.TempDir()
+	t.Setenv("LATTICE_CLI_HOME", home)
+	link := filepath.Join(home, ".lattice", "config.json")
+	dotfile := filepath.Join(home, "dotfile.json")
+	err := errors.Join(os.Mkdir(filepath.Dir(link), 0o700), os.WriteFile(dotfile, []byte("{}"), 0o644), os.Symlink("../dotfile.json", link))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	expect := func(hasToken bool) {
+		t.Helper()
+		if _, err := os.Readlink(link); err != nil {
+			t.Fatalf("the link is gone: %v", err)
+		}
+		data, err := os.ReadFile(dotfile)
+		if err != nil || strings.Contains(string(data), "hush") != hasToken {
+			t.Fatalf("the link's destination has %s, %v", data, err)
+		}
+	}
+
+	if err := SaveTarget("a", Target{URL: "https://a", Token: "hush"}); err != nil {
+		t.Fatal(err)
+	}
+	expect(true)
+
+	if err := ForgetTargets(func(Target) bool { return true }); err != nil {
+		t.Fatal(err)
+	}
+	expect(false)
 }
 
 // A damaged target doesn't affect the others, and isn't lost with the next change.
