@@ -16,10 +16,16 @@ import (
 const masked = "********"
 
 var (
-	secretName = regexp.MustCompile(`(?i)pass|secret|token|key|credential|private|auth|salt|signature|cookie|webhook|dsn|_pwd?(_|$)|^pwd?_`)
+	secretName = regexp.MustCompile(`(?i)pass|secret|token|key|credential|private|auth|salt|signature|cookie|webhook|dsn|.pwd?(_|$)|^pwd?_`)
 
 	// People forget to escape passwords, so one ends at the last @ that isn't in a parameter's value. That may hide too much.
 	urlPassword = regexp.MustCompile(`(://[^:/\[\s]*:)(?:[^?]*\?[^=]*|[^/]*\?[^/]*|[^?]+|\d*[^\d/?\s,]\S*)@`)
+
+	// No HTTP client takes this port for the start of a password, so an @ after it belongs to the path.
+	webAddress = regexp.MustCompile(`^https?://[\w.-]+:\d+/`)
+
+	// This is a login without a scheme, or with Oracle's.
+	bareLogin = regexp.MustCompile(`^(jdbc:oracle:\w+:\w+/|[\w.-]+:)[^/\s]\S*(@(?://)?[\w.-]+:\d+(?:[/:]|$))`)
 
 	// These are a token as a URL's only login, and the login in user:password@tcp(host), as MySQL's Go driver takes it.
 	urlToken    = regexp.MustCompile(`(https?://)[^:/?#@\s]+@`)
@@ -29,7 +35,7 @@ var (
 	nextInList = regexp.MustCompile(`[,;\s][\w+.:-]+://`)
 
 	// In a connection string with semicolons, a password may contain spaces.
-	passwordField = regexp.MustCompile(`(?i)(;\s*(?:pwd|password) ?= ?)[^;'"\s][^;]*`)
+	passwordField = regexp.MustCompile(`(?i)((?:^|;)\s*(?:pwd|password) ?= ?)[^;'"\s][^;]*`)
 
 	// These are in query strings, connection strings and command lines.
 	secretParameter = regexp.MustCompile(
@@ -60,7 +66,8 @@ func envHandler(w http.ResponseWriter, r *http.Request) {
 func mask(value string, secret bool) string {
 	var document any
 	isJSON := json.Unmarshal([]byte(value), &document) == nil
-	isLoginURL := scheme.MatchString(value) && !strings.ContainsAny(value, " \n") && urlPassword.MatchString(value)
+	isURL := scheme.MatchString(value) && !strings.ContainsAny(value, " \n")
+	isLoginURL := isURL && urlPassword.MatchString(value) && !webAddress.MatchString(value)
 
 	switch {
 	case secret && value != "" && !isLoginURL:
@@ -85,8 +92,14 @@ func maskLogins(list string) string {
 		return maskLogins(list[:end]) + maskLogins(list[end:])
 	}
 
+	if address := webAddress.FindString(list); address != "" {
+		return address + maskLogins(list[len(address):]) // a parameter may hold another URL
+	}
 	if urlPassword.MatchString(list) {
 		return urlPassword.ReplaceAllString(list, "${1}"+masked+"@")
+	}
+	if bareLogin.MatchString(list) {
+		return bareLogin.ReplaceAllString(list, "${1}"+masked+"${2}")
 	}
 	list = urlToken.ReplaceAllString(list, "${1}"+masked+"@")
 	return dsnPassword.ReplaceAllString(list, "${1}"+masked+"${2}")

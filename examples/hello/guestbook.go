@@ -27,7 +27,10 @@ const (
 	maxEntries = 500
 )
 
-var errFull = fmt.Errorf("the guestbook is full at %d entries: 'ltc exec APP -- hello erase' empties it", maxEntries)
+var (
+	errFull    = fmt.Errorf("the guestbook is full at %d entries: 'ltc exec APP -- hello erase' empties it", maxEntries)
+	errDamaged = errors.New("the guestbook is damaged")
+)
 
 // An entry is what one visitor wrote.
 type entry struct {
@@ -43,17 +46,25 @@ func newEntry(name, message string, now time.Time) (entry, error) {
 	return entry{name, message, now.UTC().Truncate(time.Second)}, errors.Join(errName, errMessage)
 }
 
-// oneLine collapses white space. It refuses other control characters, because the text ends up in terminals.
+// oneLine collapses white space. It refuses other control characters, because the text ends up in terminals, and invisible text.
 func oneLine(field, text string, limit int) (string, error) {
 	text = strings.Join(strings.Fields(text), " ")
-	if !utf8.ValidString(text) || strings.ContainsFunc(text, unicode.IsControl) {
+	if !utf8.ValidString(text) || strings.ContainsFunc(text, isControl) {
 		return "", fmt.Errorf("the %s must be UTF-8 text without control characters", field)
 	}
-	if text == "" || utf8.RuneCountInString(text) > limit {
+	if !strings.ContainsFunc(text, isVisible) || utf8.RuneCountInString(text) > limit {
 		return "", fmt.Errorf("the %s must have 1 to %d characters", field, limit)
 	}
 	return text, nil
 }
+
+// isControl includes the characters that change the direction of the following text, but not the marks that Arabic and Hebrew need.
+func isControl(r rune) bool {
+	changesDirection := (r >= '\u202a' && r <= '\u202e') || (r >= '\u2066' && r <= '\u2069')
+	return unicode.IsControl(r) || changesDirection
+}
+
+func isVisible(r rune) bool { return !unicode.In(r, unicode.Space, unicode.Cf) }
 
 // A guestbook keeps entries in a file, newest first. Instances that share its directory share the entries.
 // Nothing is written until somebody signs.
@@ -84,34 +95,43 @@ func (g *guestbook) entries() ([]entry, error) {
 
 	var all []entry
 	if err := json.Unmarshal(data, &all); err != nil {
-		return nil, fmt.Errorf("%s is damaged (%w): restore it, or replace it with a file that contains []", g.path, err)
+		return nil, fmt.Errorf("%w (%s: %w): restore it, or start again with 'ltc exec APP -- hello erase'", errDamaged, g.path, err)
 	}
 	return all, nil
 }
 
 // sign adds an entry, and returns once it's on the disk.
 func (g *guestbook) sign(e entry) error {
-	return g.update(func(all []entry) ([]entry, error) {
-		if len(all) >= maxEntries {
-			return nil, errFull
+	return g.withLock(func() error {
+		all, err := g.entries()
+		if err != nil {
+			return err
 		}
-		return slices.Insert(all, 0, e), nil
+		if len(all) >= maxEntries {
+			return errFull
+		}
+		return g.save(slices.Insert(all, 0, e))
 	})
 }
 
 // runErase deletes all entries, and returns the exit code. It's a command rather than a URL, so that visitors can't use it.
 func runErase(g *guestbook, stdout, stderr io.Writer) int {
-	erased := 0
-	err := g.update(func(all []entry) ([]entry, error) {
-		erased = len(all)
-		return []entry{}, nil
+	erased := "the damaged guestbook"
+	err := g.withLock(func() error {
+		all, err := g.entries()
+		if err == nil {
+			erased = countEntries(len(all))
+		} else if !errors.Is(err, errDamaged) {
+			return err
+		}
+		return errors.Join(os.RemoveAll(g.path), g.syncDirectory()) // unlike saving, this works on a full disk
 	})
 	if err != nil {
 		fmt.Fprintln(stderr, "hello: can't erase the guestbook:", err)
 		return 1
 	}
 
-	fmt.Fprintf(stdout, "Erased %s.\n", countEntries(erased))
+	fmt.Fprintf(stdout, "Erased %s.\n", erased)
 	return 0
 }
 
@@ -122,8 +142,8 @@ func countEntries(n int) string {
 	return fmt.Sprint(n, " entries")
 }
 
-// update replaces the entries with the result of change, while other writers wait.
-func (g *guestbook) update(change func([]entry) ([]entry, error)) error {
+// withLock calls write while other writers wait.
+func (g *guestbook) withLock(write func() error) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 
@@ -136,23 +156,11 @@ func (g *guestbook) update(change func([]entry) ([]entry, error)) error {
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
 		return fmt.Errorf("lock %s: %w", lock.Name(), err)
 	}
-
-	all, err := g.entries()
-	if err != nil {
-		return err
-	}
-	if all, err = change(all); err != nil {
-		return err
-	}
-	return g.save(all)
+	return write()
 }
 
 // save replaces the file in one step, so that readers, forks and power cuts never see half of it.
 func (g *guestbook) save(all []entry) error {
-	if len(all) == 0 { // erasing must also work on a full disk
-		return errors.Join(os.RemoveAll(g.path), g.syncDirectory())
-	}
-
 	f, err := os.Create(g.path + ".new")
 	if err != nil {
 		return err

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"io"
 	"net/http/httptest"
 	"net/url"
 	"os"
@@ -45,6 +44,14 @@ func visit(t *testing.T, in instance, accept, path, form string, status int, par
 	return rec
 }
 
+func expectErased(t *testing.T, g *guestbook, what string) {
+	t.Helper()
+	var out strings.Builder
+	if code := runErase(g, &out, &out); code != 0 || out.String() != "Erased "+what+".\n" {
+		t.Errorf("erase: exit code %d: %s", code, &out)
+	}
+}
+
 func TestGuestbookOnAVolume(t *testing.T) {
 	volume := t.TempDir()
 	visit(t, instanceOn(volume), curl, "/guestbook", "name=Ann&message=two%0Alines", 200, "kept on a volume")
@@ -52,10 +59,7 @@ func TestGuestbookOnAVolume(t *testing.T) {
 	visit(t, instanceOn(volume), curl, "/guestbook", "", 200, "Zoë: Hi\nAnn: two lines\n")
 	visit(t, instanceOn(volume), browser, "/", "", 200, "Hello from hello!", "Instance 2", "2 entries", "Zoë")
 
-	var out strings.Builder
-	if code := runErase(openGuestbook(volume), &out, &out); code != 0 || out.String() != "Erased 2 entries.\n" {
-		t.Errorf("erase: exit code %d: %s", code, &out)
-	}
+	expectErased(t, openGuestbook(volume), "2 entries")
 	visit(t, instanceOn(volume), curl, "/guestbook", "", 200, "Nobody has signed yet.")
 }
 
@@ -87,6 +91,8 @@ func TestBadEntriesChangeNothing(t *testing.T) {
 		{"name=+&message=Hi", "name must have 1 to 40"},
 		{"name=Ann&message=" + strings.Repeat("x", maxMessage+1), "message must have 1 to 280"},
 		{"name=Ann&message=%1B[2J", "control characters"},
+		{"name=Ann&message=%E2%80%AEabc", "control characters"},
+		{"name=%E2%80%8B+%E2%80%8B&message=Hi", "name must have 1 to 40"},
 		{"name=%FF&message=Hi", "UTF-8"},
 		{"name=Ann&message=Hi&more=" + strings.Repeat("x", maxForm), "too large"},
 	} {
@@ -141,9 +147,10 @@ func TestFullDiskKeepsTheEntries(t *testing.T) {
 		t.Fatal(err)
 	}
 	visit(t, in, browser, "/guestbook", "name=Bob&message=Hi", 500, "no space left", "1 entry", ">Ann<")
+	expectErased(t, in.guestbook, "1 entry")
 }
 
-func TestDamagedGuestbookIsLeftAlone(t *testing.T) {
+func TestDamagedGuestbookIsKeptUntilErased(t *testing.T) {
 	const damaged = `[{"name":"Ann"`
 	in := instanceOn(t.TempDir())
 	if err := os.WriteFile(in.guestbook.path, []byte(damaged), 0o644); err != nil {
@@ -153,12 +160,12 @@ func TestDamagedGuestbookIsLeftAlone(t *testing.T) {
 	visit(t, in, browser, "/", "", 500, "is damaged")
 	visit(t, in, curl, "/guestbook", "", 500, "is damaged")
 	visit(t, in, curl, "/guestbook", "name=Bob&message=Hi", 500, "is damaged")
-	if code := runErase(in.guestbook, io.Discard, io.Discard); code != 1 {
-		t.Errorf("erase: exit code %d, want 1", code)
-	}
 	if data, err := os.ReadFile(in.guestbook.path); string(data) != damaged {
 		t.Errorf("the file has %q (%v)", data, err)
 	}
+
+	expectErased(t, in.guestbook, "the damaged guestbook")
+	visit(t, in, curl, "/guestbook", "name=Bob&message=Hi", 200)
 }
 
 func FuzzEntry(f *testing.F) {
