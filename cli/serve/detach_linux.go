@@ -123,9 +123,12 @@ func newLines(path string, offset int64) []string {
 	return strings.Split(strings.TrimRight(string(b[offset:]), "\n"), "\n")
 }
 
+// isDetached reports whether detach has started this process.
+func isDetached() bool { return os.Getenv(readyEnv) != "" }
+
 // notifyParent tells the parent of a detached process that startup is complete.
 func notifyParent() {
-	if os.Getenv(readyEnv) == "" {
+	if !isDetached() {
 		return
 	}
 	f := os.NewFile(readyFD, "ready")

@@ -68,9 +68,13 @@ cell of that cluster, its apps keep running.`,
 
 	config.AddUpFlags(cmd.Flags())
 	f.register(cmd.Flags())
-	cmd.Flags().BoolVar(&sample, "sample", false, "also run a sample app and show its response")
+	cmd.Flags().BoolVar(&sample, "sample", false, "with --detach, also run a sample app and show its response")
 
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if sample && !f.detach && !isDetached() {
+			return cmdutil.UsageError(cmd, "--sample needs --detach")
+		}
+
 		syscall.Umask(cellUmask)
 		cfg, err := config.Up(cmd.Flags(), f.file)
 		if err == nil {
@@ -96,7 +100,7 @@ cell of that cluster, its apps keep running.`,
 		}
 
 		if f.detach {
-			if err := detach(cmd.Context(), st, cfg.Brain.Common, pipedToken(cfg.Brain), "--detach", "-d", "--sample"); err != nil || !sample {
+			if err := detach(cmd.Context(), st, cfg.Brain.Common, pipedToken(cfg.Brain), "--detach", "-d"); err != nil || !sample {
 				return err
 			}
 			return apps.RunSample(cmd.Context(), st)
@@ -304,7 +308,9 @@ func printReady(cmd *cobra.Command, st *cmdutil.Streams) func(brain.Ready) {
 		}
 
 		printFirewall(st, r.Firewall)
-		st.Info("\nNext: %s create hello lattice/hello", cmdutil.ClientProgram())
+		if !cmd.Flags().Changed("sample") { // with that flag, the parent process is about to create the app
+			st.Info("\nNext: %s create hello lattice/hello", cmdutil.ClientProgram())
+		}
 		notifyParent()
 	}
 }

@@ -60,6 +60,21 @@ func TestUpWithAStrictUmask(t *testing.T) {
 	expectText(t, h.hostScript(0, "umask 077; '"+h.binary+"' up --detach --sample"), "Hello from hello!")
 }
 
+func TestUpWithTheSample(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	h := newLab(t, "a").host("a")
+	if code, _, stderr := h.lattice("up", "--sample"); code == 0 || !strings.Contains(stderr, "needs --detach") {
+		t.Errorf("without --detach: exit code %d: %s", code, stderr)
+	}
+
+	out := h.hostScript(0, "'"+h.binary+"' up --detach --sample")
+	expectText(t, out, "Hello from hello!")
+	if strings.Contains(out, "Next: ") {
+		t.Errorf("it advises creating the app that it has created:\n%s", out)
+	}
+}
+
 // The check before the build, 'up' and 'doctor' agree on what is wrong with a machine, and on what to do.
 func TestUnfitMachines(t *testing.T) {
 	tier.Integration(t)
