@@ -47,10 +47,12 @@ $(COLLECTOR):
 	@mkdir -p $(CACHE)
 	@$(GO) build -C logs/drain/testdata/collector -mod=readonly -o $@.new . && mv $@.new $@
 
-# Installing Debian's package would start a Prometheus server.
+# Debian 13 has a package for promtool. In Debian 12 it's part of prometheus, and installing that would add a server.
 $(PROMTOOL):
-	@echo "unpacking promtool from Debian's package prometheus"
-	@rm -rf $@.new && mkdir -p $@.new && apt-get update -qq && cd $@.new && apt-get download -qq -o APT::Sandbox::User=root prometheus
+	@echo "unpacking promtool from Debian's package"
+	@rm -rf $@.new && mkdir -p $@.new && apt-get update -qq
+	@package=$$(apt-cache pkgnames promtool | grep -x promtool || echo prometheus) && \
+	  cd $@.new && apt-get download -qq -o APT::Sandbox::User=root $$package
 	@dpkg-deb --extract $@.new/*.deb $@.new && mv $@.new/usr/bin/promtool $@ && rm -rf $@.new
 
 $(MINIO):

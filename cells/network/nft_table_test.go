@@ -11,6 +11,12 @@ import (
 	"lattice/test/tier"
 )
 
+// listRuleset returns the rules as Debian 12's nft prints them. Debian 13's also has a name for the priority of NAT in the output hook.
+func listRuleset(t *testing.T) string {
+	t.Helper()
+	return strings.ReplaceAll(run(t, "nft list ruleset"), "hook output priority dstnat;", "hook output priority -100;")
+}
+
 func TestTableIsAsDocumented(t *testing.T) {
 	tier.Integration(t)
 	onHost(t, func(t *testing.T) {
@@ -57,7 +63,7 @@ func TestTableIsAsDocumented(t *testing.T) {
 }
 `
 
-		if got := run(t, "nft list ruleset"); got != want {
+		if got := listRuleset(t); got != want {
 			t.Errorf("got\n%s\nwant\n%s", got, want)
 		}
 	})
@@ -213,7 +219,7 @@ func TestPrivateTableIsAsDocumented(t *testing.T) {
 		if got := run(t, "nft list ruleset"); !strings.Contains(got, "snat to ip daddr map @sources:1024-32767") {
 			t.Errorf("containers don't get their own source ports:\n%s", got)
 		}
-		if _, got, _ := strings.Cut(run(t, "nft list ruleset"), "\n\n\tchain services"); "\tchain services"+got != want {
+		if _, got, _ := strings.Cut(listRuleset(t), "\n\n\tchain services"); "\tchain services"+got != want {
 			t.Errorf("got\n%s\nwant\n%s", got, want)
 		}
 	})

@@ -17,11 +17,16 @@ func TestTrimExecutable(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		kB, err := strconv.Atoi(regexp.MustCompile(`RssFile:\s+(\d+) kB`).FindStringSubmatch(string(status))[1])
-		if err != nil {
-			t.Fatal(err)
+		// The test's program counts as shared memory if it's on a tmpfs, as /tmp is on Debian 13.
+		total := 0
+		for _, match := range regexp.MustCompile(`Rss(?:File|Shmem):\s+(\d+) kB`).FindAllStringSubmatch(string(status), -1) {
+			kB, err := strconv.Atoi(match[1])
+			if err != nil {
+				t.Fatal(err)
+			}
+			total += kB
 		}
-		return kB
+		return total
 	}
 
 	before := mapped()

@@ -127,7 +127,7 @@ func (h *testHost) sh(script string) string {
 // rules returns all rules that aren't in Lattice's own table.
 func (h *testHost) rules() string {
 	return h.sh(`nft list tables | grep -v lattice- | while read table; do nft -s list $table 2>/dev/null; done
-		! grep -qs . /proc/net/ip_tables_names || iptables-legacy -S`)
+		! grep -qs . /proc/net/ip_tables_names || iptables-legacy --wait -S`)
 }
 
 func (h *testHost) needs() Needs {
@@ -204,8 +204,8 @@ func TestPlainFirewalls(t *testing.T) {
 	tier.Integration(t)
 	// The flush is one transaction, because a busy machine can stall for any time between -F and -X.
 	const flush = `printf '*filter\nCOMMIT\n' | `
-	const policy = flush + `$T-restore; $T -P INPUT DROP; $T -P FORWARD DROP; $T -P OUTPUT DROP
-		for c in INPUT OUTPUT; do $T -A $c -m conntrack --ctstate ESTABLISHED -j ACCEPT; done; $T -A INPUT -j LOG`
+	const policy = flush + `$T-restore --wait; for c in INPUT FORWARD OUTPUT; do $T --wait -P $c DROP; done
+		for c in INPUT OUTPUT; do $T --wait -A $c -m conntrack --ctstate ESTABLISHED -j ACCEPT; done; $T --wait -A INPUT -j LOG`
 	for name, load := range map[string]string{
 		"Iptables": strings.ReplaceAll(policy, "$T", "iptables") + "; " + flush + "ip6tables-restore; ip6tables -P INPUT DROP" +
 			"; ip6tables -A INPUT -p icmpv6 -j ACCEPT",
