@@ -30,6 +30,11 @@ import (
 // `make build` makes it.
 const binary = "../../bin/lattice"
 
+func TestMain(m *testing.M) {
+	testlab.CatchInterrupt()
+	os.Exit(m.Run())
+}
+
 // A lab is a few hosts on one switch. Everything it made is gone when the test ends.
 type lab struct {
 	t      *testing.T
@@ -51,6 +56,9 @@ type host struct {
 // newLab makes a lab with the named hosts.
 func newLab(t *testing.T, names ...string) *lab {
 	t.Helper()
+	if err := testlab.Interrupted(); err != nil {
+		t.Skip(err)
+	}
 	needs.Root(t)
 	needs.Programs(t, "ip", "nft", "curl")
 
@@ -115,7 +123,7 @@ func (l *lab) tearDown() {
 		for _, p := range h.procs {
 			p.kill()
 		}
-		if l.t.Failed() {
+		if l.t.Failed() && testlab.Interrupted() == nil {
 			h.showLogs()
 		}
 		if code, _, stderr := h.lattice("down", "--delete-data"); code != 0 {
@@ -313,13 +321,16 @@ func (h *host) mustGet(hostname, path string) string {
 // eventually waits until ok returns "", and fails with what it last returned.
 func eventually(t *testing.T, limit time.Duration, what string, ok func() string) {
 	t.Helper()
-	deadline := time.Now().Add(limit)
+	began := time.Now()
 	for {
 		why := ok()
 		if why == "" {
 			return
 		}
-		if time.Now().After(deadline) {
+		if err := testlab.Interrupted(); err != nil && time.Since(began) > 3*time.Second { // cleanups wait briefly, too
+			t.Fatal(err)
+		}
+		if time.Since(began) > limit {
 			t.Fatalf("%s: not within %v: %s", what, limit, why)
 		}
 		time.Sleep(50 * time.Millisecond)

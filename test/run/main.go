@@ -55,11 +55,11 @@ func runSuite(ctx context.Context, args []string, r *report) error {
 	defer events.Close()
 
 	for _, s := range steps {
-		if ctx.Err() != nil {
-			return errors.New("the run was interrupted")
-		}
 		if err := runStep(s, r, events); err != nil {
 			return fmt.Errorf("%s: %w", s.name, err)
+		}
+		if ctx.Err() != nil {
+			return errors.New("the run was interrupted")
 		}
 	}
 	return nil

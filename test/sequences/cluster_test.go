@@ -37,6 +37,7 @@ func must(t *testing.T, err error) {
 
 // newCluster starts a cluster that lasts until the test ends.
 func newCluster(t *testing.T, machines int) *cluster {
+	must(t, lab.Interrupted())
 	binary, err := filepath.Abs(cmp.Or(*latticeFlag, "../../bin/lattice"))
 	must(t, err)
 	if _, err := os.Stat(binary); err != nil {

@@ -79,6 +79,7 @@ func (v *violation) instructions() string {
 // await waits until ok returns true. It returns a violation if that takes too long, or the witness sees one meanwhile.
 func (r *run) await(what string, ok func() bool) error {
 	for deadline := time.Now().Add(patience); !ok(); time.Sleep(100 * time.Millisecond) {
+		must(r.t, lab.Interrupted())
 		if err := r.witness.err(); err != nil {
 			return err
 		}

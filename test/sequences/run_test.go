@@ -232,6 +232,7 @@ func (r *run) repair() error {
 
 // take takes a step and checks the invariants. The error is a *violation, or else errRefused.
 func (r *run) take(s step, counts *tally) error {
+	must(r.t, lab.Interrupted())
 	began := time.Now()
 	r.done.steps = append(r.done.steps, s)
 	r.output = ""

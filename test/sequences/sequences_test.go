@@ -15,6 +15,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"lattice/test/lab"
 	"lattice/test/needs"
 	"lattice/test/tier"
 )
@@ -38,6 +39,7 @@ func TestMain(m *testing.M) {
 		panic(err)
 	}
 
+	lab.CatchInterrupt()
 	code := m.Run()
 	if *minutesFlag > 0 {
 		fmt.Println(total.summary())
