@@ -10,11 +10,12 @@ E2E = env -C test/e2e ../../build/e2e.test -test.timeout 60m
 SEQUENCES = env -C test/sequences PATH="$$($(GO) env GOROOT)/bin:$$PATH" ../../build/sequences.test
 
 # The test starts its own libvirtd where none runs, and ends it.
-VAGRANT_PACKAGES := libvirt-daemon-system libvirt-clients qemu-system-x86 mmdebstrap dnsmasq-base openssh-client jq
+VAGRANT_TEST_PACKAGES := $(VAGRANT_PACKAGES) libvirt-daemon-system libvirt-clients qemu-system-x86 mmdebstrap dnsmasq-base \
+  busybox-static curl e2fsprogs iproute2 iptables jq openssh-client
 
 .PHONY: vagrant-test
-vagrant-test: test-long-deps build ## three virtual machines without KVM: install, upgrade, reboot and power cuts; BRAINS=3 for three brains
-	@tool/apt-install $(VAGRANT_PACKAGES)
+vagrant-test: can-run build ## three virtual machines without KVM: install, upgrade, reboot and power cuts; BRAINS=3 for three brains
+	@tool/apt-install $(VAGRANT_TEST_PACKAGES)
 	BRAINS=$(BRAINS) vagrant/test/cluster.sh $(CURDIR)/build/vagrant
 
 .PHONY: vagrant-build-test

@@ -7,7 +7,8 @@ INTEGRATION_PACKAGES := $(TEST_PACKAGES) apparmor musl-tools docker-registry ipt
   openssh-sftp-server python3-aiosmtpd knot busybox-static jq redis-server redis-tools skopeo rsyslog rsyslog-openssl shellcheck
 
 # The long tests also need Vagrant, machines with systemd as init, and real programs for Compose services.
-LONG_TEST_PACKAGES := debootstrap systemd-container vagrant vagrant-libvirt qemu-utils ruby-webrick nginx-light iputils-ping libcap2-bin \
+VAGRANT_PACKAGES := vagrant vagrant-libvirt qemu-utils ruby-webrick
+LONG_TEST_PACKAGES := $(VAGRANT_PACKAGES) debootstrap systemd-container nginx-light iputils-ping libcap2-bin \
   postgresql python3-flask python3-gunicorn python3-psycopg2 python3-pkg-resources mariadb-server-core mariadb-client sqlite3
 
 # Built once for all checkouts, and linked to build/: the buildpacks lifecycle, an
