@@ -53,7 +53,7 @@ finish() {
 	done
 	for pid in "${pids[@]}"; do kill "$pid" 2>/dev/null; done
 	wait
-	rm -rf "$VAGRANT_HOME" "$VAGRANT_DOTFILE_PATH" "$LATTICE_CLI_HOME" "$work/lattice" "$work"/*.log "$domains" "$work/pool"
+	rm -rf "$VAGRANT_HOME" "$VAGRANT_DOTFILE_PATH" "$LATTICE_CLI_HOME" "$work/lattice" "$work"/*.log "$domains" "$work/pool" "$work/libvirtd"
 	step "done, exit code $code"
 	exit $code
 }
@@ -64,7 +64,7 @@ test/image.sh "$LATTICE_TEST_IMAGE"
 if ! virsh -q list >/dev/null 2>&1; then
 	virtlogd >"$work/virtlogd.log" 2>&1 &
 	pids+=($!)
-	libvirtd >"$work/libvirtd.log" 2>&1 &
+	test/libvirtd.sh "$work/libvirtd" >"$work/libvirtd.log" 2>&1 &
 	pids+=($!)
 	for _ in $(seq 100); do virsh -q list >/dev/null 2>&1 && break; sleep 0.1; done
 fi
