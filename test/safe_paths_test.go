@@ -66,7 +66,7 @@ func trustedPaths() map[string]string {
 		"uses the host's configuration, /proc and /sys": `
 			node/host/address node/config diagnose/doctor node/host/firewall node/host/install node/run node/host/systemd
 			internal/apparmor internal/sockets cells/network cells/netd/...
-			router/certs/... router/error_pages.go internal/restic/process_linux.go:killFirstOnOOM
+			router/certs/... router/error_pages.go internal/oomscore
 			cells/containerd/cgroup.go cells/containerd/user_namespace.go cells/containerd/container_files.go:readHostFile
 			cells/containerd/disk_io.go cells/containerd/memory.go cells/containerd/sleep.go cells/containerd/pause.go
 			cells/containerd/listeners.go:processes cells/containerd/spec.go:swapAccounting cells/containerd/rootfs.go:openRoot

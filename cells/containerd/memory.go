@@ -13,6 +13,7 @@ import (
 	"github.com/moby/sys/userns"
 
 	"lattice/cells"
+	"lattice/internal/oomscore"
 )
 
 const (
@@ -38,7 +39,7 @@ func oomScore(wanted int, mayProtect bool) int {
 
 // protectShim makes the kernel kill a shim last if the machine runs out of memory.
 func protectShim(pid int) {
-	_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", pid), []byte(strconv.Itoa(shimOOMScore)), 0) // see mayProtectFromOOM
+	_ = oomscore.Set(pid, shimOOMScore) // see mayProtectFromOOM
 }
 
 // memoryFile returns the path of a file of the memory controller, which has different names in cgroups v1 and v2.

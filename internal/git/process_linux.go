@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"lattice/internal/oomscore"
 	"lattice/internal/safefs"
 	"lattice/internal/sandbox"
 )
@@ -39,12 +40,8 @@ func run(cmd *exec.Cmd, program, dir string) error {
 			return err
 		}
 
-		// It would inherit Lattice's protection from the OOM killer. This thread has no /proc.
-		adjusted := make(chan error)
-		go func() {
-			adjusted <- os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", cmd.Process.Pid), []byte("1000"), 0)
-		}()
-		<-adjusted // it fails if the process has ended
+		// Git would inherit Lattice's protection from the OOM killer.
+		_ = oomscore.Set(cmd.Process.Pid, oomscore.Max) // it fails if the process has ended
 		return cmd.Wait()
 	})
 }

@@ -5,5 +5,3 @@ package restic
 import "os/exec"
 
 func dieWithParent(*exec.Cmd) {}
-
-func killFirstOnOOM(int) {}

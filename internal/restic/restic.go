@@ -20,6 +20,7 @@ import (
 	"sync"
 	"time"
 
+	"lattice/internal/oomscore"
 	"lattice/internal/tail"
 )
 
@@ -88,7 +89,8 @@ func (r Repository) Run(ctx context.Context, c Command) error {
 	defer runtime.UnlockOSThread()
 
 	if err = cmd.Start(); err == nil {
-		killFirstOnOOM(cmd.Process.Pid)
+		// restic's memory grows with the number of files that a container has made, and it would inherit Lattice's protection.
+		_ = oomscore.Set(cmd.Process.Pid, oomscore.Max) // it fails if the process has ended
 		err = cmd.Wait()
 	}
 

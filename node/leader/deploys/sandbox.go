@@ -25,6 +25,7 @@ import (
 	"lattice/api/server"
 	"lattice/app"
 	"lattice/internal/diskspace"
+	"lattice/internal/oomscore"
 	"lattice/internal/safefs"
 	"lattice/scheduler/volumes"
 )
@@ -324,7 +325,7 @@ func confine() error {
 
 	debug.SetMemoryLimit(childMemory / 2)
 	limit := func(what int, n uint64) error { return unix.Setrlimit(what, &unix.Rlimit{Cur: n, Max: n}) }
-	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0) // the limit holds without it
+	_ = oomscore.Set(oomscore.Self, oomscore.Max) // the limit holds without it
 
 	err = cmp.Or(limit(unix.RLIMIT_DATA, dataKB<<10+childMemory), limit(unix.RLIMIT_CPU, uint64(childCPU.Seconds())),
 		limit(unix.RLIMIT_CORE, 0), syscall.Chroot("."), os.Chdir("/"))

@@ -41,6 +41,7 @@ import (
 
 	"lattice/internal/atomicfile"
 	"lattice/internal/notify"
+	"lattice/internal/oomscore"
 	"lattice/internal/ratelimit"
 	"lattice/store/etcd/server/control"
 )
@@ -278,7 +279,7 @@ func peerTLS(t control.TLS) (transport.TLSInfo, error) {
 
 // raisePriority puts the process ahead of apps for CPU time, disk and memory, as far as it has the right to.
 func raisePriority() {
-	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("-900"), 0)
+	_ = oomscore.Set(oomscore.Self, -900)
 	// The brain has made this process the leader of a group, so that a single call reaches all threads.
 	_ = unix.Setpriority(unix.PRIO_PGRP, 0, -10)
 	const processGroup, bestEffortHighest = 2, 2 << 13 // see ioprio_set(2)
