@@ -348,7 +348,7 @@ func (i *installCmd) printSummary(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("connect to the brain: %w", err)
 		}
-		if err := errors.Join(logIn(ctx, i.st, to), install.SaveClientAccess(r.Token, r.CA)); err != nil {
+		if err := errors.Join(logIn(ctx, i.st, "ltc", to), install.SaveClientAccess(r.Token, r.CA)); err != nil {
 			return err
 		}
 

@@ -16,10 +16,11 @@ import (
 )
 
 // logIn makes t the target of this process's user, and of the user who has called sudo. Only a failure of the first is an error.
-func logIn(ctx context.Context, st *cmdutil.Streams, t cmdutil.Target) error {
+// ltc is how the messages name the client.
+func logIn(ctx context.Context, st *cmdutil.Streams, ltc string, t cmdutil.Target) error {
 	if u := sudouser.Find(); u != nil {
 		previous, err := u.LogIn(ctx, t)
-		printLogin(st, u, previous, err)
+		printLogin(st, ltc, u, previous, err)
 	}
 
 	sudouser.LeaveHome()
@@ -46,7 +47,7 @@ func logInToRunning(ctx context.Context, st *cmdutil.Streams, cfg config.BrainCo
 	if err == nil {
 		previous, err = u.LogIn(ctx, t)
 	}
-	printLogin(st, u, previous, err)
+	printLogin(st, cmdutil.ClientProgram(), u, previous, err)
 }
 
 // startCommand returns the command line that starts this brain again in the background, from any directory.
@@ -88,8 +89,7 @@ func checkResponds(ctx context.Context, t cmdutil.Target) error {
 	return err
 }
 
-func printLogin(st *cmdutil.Streams, u *sudouser.User, previous string, err error) {
-	ltc := cmdutil.ClientProgram()
+func printLogin(st *cmdutil.Streams, ltc string, u *sudouser.User, previous string, err error) {
 	if err != nil {
 		st.Warn("could not log in %s: %s. Run %s with sudo, or fix that and start or install Lattice again.",
 			u.Name, st.Err.Sanitize(err.Error()), ltc)

@@ -104,7 +104,7 @@ func recoverBrain(ctx context.Context, st *cmdutil.Streams, cfg config.BrainConf
 	if err != nil {
 		return err
 	}
-	return errors.Join(logIn(ctx, st, localTarget(r)), install.SaveClientAccess(r.Token, r.CA))
+	return errors.Join(logIn(ctx, st, cmdutil.ClientProgram(), localTarget(r)), install.SaveClientAccess(r.Token, r.CA))
 }
 
 func printRecovery(st *cmdutil.Streams, r brain.Recovery, rotatedKeys bool, dir string) {

@@ -277,7 +277,7 @@ func printReady(cmd *cobra.Command, st *cmdutil.Streams, cfg config.BrainConfig)
 		var unset error
 		if !r.Service {
 			t := cmdutil.Target{URL: r.API, Token: r.Token, CA: r.CA, Domain: r.Domain, StartCommand: startCommand(cmd, cfg)}
-			unset = logIn(cmd.Context(), st, t)
+			unset = logIn(cmd.Context(), st, cmdutil.ClientProgram(), t)
 		}
 
 		st.Success(r.API, "Lattice is ready (%s)", r.Roles)

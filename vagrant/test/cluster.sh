@@ -94,6 +94,7 @@ LATTICE_BRAINS=$brains LATTICE_MEMORY=768 LATTICE_IP=192.168.57.10 LATTICE_DOMAI
 step "the sample app, and the line that connects ltc"
 grep -q 'The sample app is at http://hello.lattice.test' "$work/up.log" || fail "there is no URL"
 grep -q "$router hello.lattice.test" "$work/up.log" || fail "there is no advice for a name that doesn't resolve"
+grep -q 'so ltc works without sudo' "$work/up.log" || fail "the machine's user isn't pointed to the installed ltc"
 sh -c "$(grep -o '\.\./bin/ltc login .*' "$work/up.log")"
 ltc() { "$work/lattice" "$@"; }
 ltc cells
