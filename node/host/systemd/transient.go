@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"unicode/utf8"
 )
 
@@ -68,7 +69,9 @@ func (t Transient) Start(ctx context.Context, private string) error {
 	unit := fmt.Sprintf("lattice-detached-%d.service", os.Getpid()) // the containers of an earlier one keep its name in use
 	out, err := exec.CommandContext(ctx, "systemd-run", t.arguments(unit, envFile)...).CombinedOutput()
 	if ctx.Err() != nil {
-		_ = exec.Command("systemctl", "stop", "--no-block", unit).Run() // it may not exist yet
+		stop := exec.Command("systemctl", "stop", "--no-block", unit)
+		stop.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // a second Ctrl-C must not reach it
+		_ = stop.Run()                                         // the service may not exist yet
 		return ctx.Err()
 	}
 	if first, _, _ := bytes.Cut(out, []byte("\n")); err != nil && len(first) > 0 {
