@@ -456,3 +456,22 @@ func (a *apiTour) forks() {
 	await()
 	a.do(`DELETE /apps/web.original`)
 }
+
+func TestForkSaysThatItWaitsForMemory(t *testing.T) {
+	clustertest.Virtual(t, testForkSaysThatItWaitsForMemory)
+}
+
+func testForkSaysThatItWaitsForMemory(t *testing.T) {
+	c := newForkableShop(t)
+	c.server("shop").KillForMemory()
+	time.Sleep(5 * time.Second)
+	c.WaitRunning("web.shop", 1)
+
+	var progress string
+	must(c.CreateFork(t.Context(), "shop", app.ForkRequest{Name: "late"}))(t)
+	must(c.AwaitFork(t.Context(), "late", func(text string) { progress += text + "\n" }))(t)
+	if !strings.Contains(progress, "cell a is short of memory") {
+		t.Errorf("the progress was:\n%s", progress)
+	}
+	c.await("late", app.ForkReady, "")
+}

@@ -155,6 +155,7 @@ func (m *Manager) Await(ctx context.Context, name string, progress func(string))
 
 		select {
 		case <-changed:
+		case <-time.After(time.Second): // an instance may have begun to wait
 		case <-ctx.Done():
 			return s, context.Cause(ctx)
 		}
@@ -196,6 +197,7 @@ func (m *Manager) status(p app.Project, apps []app.Status) app.ForkStatus {
 	}
 
 	running, sleeping := 0, 0
+	waiting := ""
 	for _, a := range apps {
 		if len(a.App.Routes) == 0 { // the other default routes only differ in their ports
 			a.URLs = a.URLs[:min(len(a.URLs), 1)]
@@ -203,9 +205,10 @@ func (m *Manager) status(p app.Project, apps []app.Status) app.ForkStatus {
 		s.URLs = append(s.URLs, a.URLs...)
 		running += a.RunningCount()
 		sleeping += a.SleepingCount()
-		if s.State == app.ForkReady {
-			s.Waiting = cmp.Or(s.Waiting, waitingReason(a))
-		}
+		waiting = cmp.Or(waiting, waitingReason(a))
+	}
+	if s.State == app.ForkReady {
+		s.Waiting = waiting
 	}
 	s.Asleep = running > 0 && sleeping == running
 
@@ -213,14 +216,18 @@ func (m *Manager) status(p app.Project, apps []app.Status) app.ForkStatus {
 	defer m.mu.Unlock()
 	if j := m.jobs[p.Name]; j != nil && !s.IsSettled() {
 		s.Progress = j.progress
+		if waiting != "" && s.State != app.ForkRemoving {
+			s.Progress = waiting
+		}
 	}
 	return s
 }
 
-// waitingReason says why an instance of an app can't run on any cell, or returns "".
+// waitingReason says why an instance of an app can't start, or returns "".
 func waitingReason(s app.Status) string {
 	for _, in := range s.Instances {
-		if !in.Started() && (in.Unplaceable() || in.Cause == app.CauseVolume) {
+		isHeldBack := in.Cause == app.CauseVolume || in.Cause == app.CauseCellMemory
+		if !in.Started() && (in.Unplaceable() || isHeldBack) {
 			return in.Name() + ": " + in.Reason
 		}
 	}
