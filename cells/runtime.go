@@ -82,6 +82,13 @@ type Runtime interface {
 	// the container is not running.
 	Usage(ctx context.Context, guid string) (Usage, error)
 
+	// SetOOMScore gives the container's current processes another Spec.OOMScoreAdj, except for those that have the highest score, 1000.
+	// It returns app.ErrNotFound if the container is not running; a frozen container counts as running.
+	SetOOMScore(guid string, score int) error
+
+	// ImageOf returns a container's image without asking any registry. The error is app.ErrNotFound if there is no such container.
+	ImageOf(ctx context.Context, guid string) (Image, error)
+
 	// DiskIO returns how many bytes the container's processes have read from and written to disks, or 0 if unknown.
 	DiskIO(guid string) int64
 

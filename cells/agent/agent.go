@@ -442,14 +442,16 @@ func (a *Agent) newRecord(store string, as wire.Assignment) lifecycle.Record {
 	return rec
 }
 
-// pollUsage updates the CPU and memory usage of the instances that are awake.
+// pollUsage updates the CPU and memory usage of the instances that are awake, and the OOM scores of all.
 func (a *Agent) pollUsage(ctx context.Context) {
 	for backoff.Tick(ctx, usageInterval) {
 		for _, in := range a.allInstances() {
+			in.restoreOOMScore(ctx)
 			if !in.state().Asleep() {
 				in.measureUsage(ctx)
 			}
 		}
+		a.watchForLeak()
 	}
 }
 

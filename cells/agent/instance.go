@@ -30,9 +30,10 @@ type instance struct {
 	queue   []queuedAction
 	pending notify.Signal // run has actions to carry out, or a new deadline
 
-	tap    atomic.Pointer[cells.Tap]   // set while JobTap has a tap open
-	memory atomic.Pointer[memoryTrend] // never nil
-	visits chan visit                  // passes the visitor to JobVisit
+	tap      atomic.Pointer[cells.Tap]   // set while JobTap has a tap open
+	memory   atomic.Pointer[memoryTrend] // never nil
+	oomScore atomic.Pointer[int]         // the usual one; nil until a start or restoreOOMScore
+	visits   chan visit                  // passes the visitor to JobVisit
 }
 
 // A queuedAction is an action together with the state that asked for it.

@@ -3,31 +3,17 @@ package agent
 import (
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"lattice/app"
-	"lattice/app/wire"
 	"lattice/cells"
 	"lattice/cells/agent/lifecycle"
 )
 
-// When a cell runs out of memory, the kernel chooses what to kill by the scores that this file gives to containers. Afterwards, the
+// When a cell runs out of memory, the kernel chooses what to kill by the scores in oom_scores.go. Afterwards, the
 // agent evicts all forks, which would otherwise be killed again and again in place of the cause, and finds the instance that grew.
-
-// The kernel adds a process's share of the memory, in thousandths, to its score, and kills the process with the highest sum.
-// Other apps have a score of 0.
-const (
-	forkOOMScore     = 1000
-	databaseOOMScore = -600 // for what only looks like a database
-	serviceOOMScore  = -900 // for a managed database
-)
-
-// databasePorts are the standard ports of SQL Server, Oracle, MySQL and MariaDB, PostgreSQL, CouchDB, Redis and Valkey, Neo4j, InfluxDB,
-// ClickHouse, Cassandra, Elasticsearch, CockroachDB and MongoDB.
-var databasePorts = []int{1433, 1521, 3306, 5432, 5984, 6379, 7687, 8086, 8123, 9042, 9200, 26257, 27017}
 
 const (
 	// shortageTime is how long a shortage of memory lasts after the last kill.
@@ -39,26 +25,6 @@ const (
 	// maxForkMargin is the most free memory that a fork needs to start after a shortage. A small cell only asks for a tenth of its memory.
 	maxForkMargin = 256 << 20
 )
-
-// oomScore returns the OOM score for the processes of an instance.
-func oomScore(as *wire.Assignment, img cells.Image) int {
-	a := &as.App
-	isDatabasePort := func(port int) bool { return slices.Contains(databasePorts, port) }
-	hasDatabasePort := slices.ContainsFunc(slices.Concat(img.Ports, a.Ports), isDatabasePort)
-	keepsData := len(a.Volumes) > 0 || len(img.Volumes) > 0
-
-	switch {
-	case as.Fork != "":
-		return forkOOMScore
-	case a.OOMScoreAdj != 0, as.Task != nil:
-		return a.OOMScoreAdj
-	case a.IsService():
-		return serviceOOMScore
-	case hasDatabasePort && keepsData:
-		return databaseOOMScore
-	}
-	return 0
-}
 
 // A memoryTrend follows the memory of one container. The usual size is the instance's, and outlives the container.
 type memoryTrend struct {
@@ -99,12 +65,37 @@ func (t memoryTrend) sizeAtKill(u cells.Usage, free int64) int64 {
 	return max(size, t.last.MemoryBytes)
 }
 
+// A containerSize has the facts about one container for deciding which has caused a shortage.
+type containerSize struct {
+	instance     *instance
+	bytes, usual int64 // see app.MemoryGrowth
+	isFork       bool
+	isProtected  bool // it's a database, or its score isn't known yet
+	isBlamed     bool // for a recent shortage
+}
+
+func (c containerSize) growth() int64 { return c.bytes - c.usual }
+
+// minGrowth returns the number of bytes up to which a container's growth doesn't explain a shortage.
+func minGrowth(memory cells.Memory) int64 { return memory.Total / 10 }
+
+// largestGrowth returns the container that is furthest above its usual size, or the zero value if none has grown.
+func largestGrowth(all []containerSize) (largest containerSize) {
+	for _, c := range all {
+		if c.growth() > largest.growth() {
+			largest = c
+		}
+	}
+	return largest
+}
+
 // A memoryShortage is the cell's last shortage of memory.
 type memoryShortage struct {
 	mu      sync.Mutex // guards the fields below; lock it before Agent.mu
 	at      time.Time  // of the last kill
 	culprit *instance  // nil if nothing has grown much
 	growth  int64      // the culprit's, in bytes
+	marked  *instance  // has leakOOMScore; may be nil
 
 	unclaimed atomic.Pointer[time.Time] // app.HostStatus.OutOfMemoryAt; may be nil
 }
@@ -155,18 +146,23 @@ func (a *Agent) handleShortage(ctx context.Context, victim *instance, victimByte
 	if time.Since(short.at) >= shortageTime {
 		a.cfg.Log.Warn("the cell has run out of memory", "killed", victim.assignment().App.Name)
 		short.culprit = nil
-		short.growth = a.cfg.Memory().Total / 10 // less growth is no explanation
+		short.growth = minGrowth(a.cfg.Memory())
 	}
 	short.at = time.Now()
 
-	culprit, g := a.largestGrowth(ctx, victim, victimBytes)
-	if growth := g.Bytes - g.UsualBytes; growth > short.growth {
-		if short.culprit != nil && short.culprit != culprit {
+	sizes := a.containerSizes(func(_ *instance, guid string) int64 {
+		usage, _ := a.cfg.Runtime.Usage(ctx, guid) // zero if the container has ended
+		return usage.MemoryBytes
+	})
+	a.markLeak(sizes)
+
+	if largest := largestGrowth(append(sizes, victim.size(victimBytes))); largest.growth() > short.growth {
+		if short.culprit != nil && short.culprit != largest.instance {
 			short.culprit.send(lifecycle.Grew{})
 		}
-		short.culprit = culprit
-		short.growth = growth
-		culprit.send(lifecycle.Grew{MemoryGrowth: g})
+		short.culprit = largest.instance
+		short.growth = largest.growth()
+		short.culprit.send(lifecycle.Grew{MemoryGrowth: app.MemoryGrowth{At: short.at.UTC(), UsualBytes: largest.usual, Bytes: largest.bytes}})
 	}
 
 	appHasAlert := short.culprit != nil && !short.culprit.state().IsTask() && short.culprit.assignment().Fork == ""
@@ -183,27 +179,28 @@ func (a *Agent) handleShortage(ctx context.Context, victim *instance, victimByte
 	}
 }
 
-// largestGrowth returns the instance that is furthest above its usual size. The arguments are those of handleShortage.
-func (a *Agent) largestGrowth(ctx context.Context, victim *instance, victimBytes int64) (*instance, app.MemoryGrowth) {
-	culprit := victim
-	largest := app.MemoryGrowth{UsualBytes: victim.memory.Load().usual, Bytes: victimBytes}
-
+// containerSizes describes all containers that have a process. measure returns a container's size in bytes.
+func (a *Agent) containerSizes(measure func(in *instance, guid string) int64) (all []containerSize) {
 	for _, in := range a.allInstances() {
-		guid := in.state().GUID
-		if guid == "" {
-			continue
-		}
-
-		usage, _ := a.cfg.Runtime.Usage(ctx, guid) // zero if the container has ended
-		usual := in.memory.Load().usual
-		if usage.MemoryBytes-usual > largest.Bytes-largest.UsualBytes {
-			culprit = in
-			largest = app.MemoryGrowth{UsualBytes: usual, Bytes: usage.MemoryBytes}
+		if s := in.state(); s.HasProcess() {
+			all = append(all, in.size(measure(in, s.GUID)))
 		}
 	}
+	return all
+}
 
-	largest.At = time.Now().UTC()
-	return culprit, largest
+// size describes the instance's container, which uses so many bytes.
+func (in *instance) size(bytes int64) containerSize {
+	s := in.state()
+	score := in.oomScore.Load()
+	return containerSize{
+		instance:    in,
+		bytes:       bytes,
+		usual:       in.memory.Load().usual,
+		isFork:      s.Assignment.Fork != "",
+		isProtected: score == nil || *score < 0,
+		isBlamed:    s.MemoryGrowth.IsRecent(time.Now()),
+	}
 }
 
 func (a *Agent) noMemoryForForks() string {

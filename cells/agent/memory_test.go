@@ -4,40 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"lattice/app"
-	"lattice/app/wire"
 	"lattice/cells"
 )
-
-func TestOOMScore(t *testing.T) {
-	postgres := cells.Image{Ports: []int{5432}, Volumes: []string{"/var/lib/postgresql"}}
-	volume := []app.Volume{{Source: "data", Path: "/data"}}
-
-	for name, c := range map[string]struct {
-		image  cells.Image
-		change func(*wire.Assignment)
-		want   int
-	}{
-		"an app":                    {cells.Image{Ports: []int{80}}, func(*wire.Assignment) {}, 0},
-		"an app with uploads":       {cells.Image{Ports: []int{80}}, func(as *wire.Assignment) { as.App.Volumes = volume }, 0},
-		"a proxy for a database":    {cells.Image{Ports: []int{5432}}, func(*wire.Assignment) {}, 0},
-		"a managed database":        {cells.Image{}, func(as *wire.Assignment) { as.App.ServiceTemplate = "redis" }, serviceOOMScore},
-		"an official image":         {postgres, func(*wire.Assignment) {}, databaseOOMScore},
-		"a database with its score": {postgres, func(as *wire.Assignment) { as.App.OOMScoreAdj = 300 }, 300},
-		"a task in its image":       {postgres, func(as *wire.Assignment) { as.Task = &app.TaskAssignment{} }, 0},
-		"a fork's database":         {postgres, func(as *wire.Assignment) { as.Fork = "staging" }, forkOOMScore},
-		"an image without ports": {cells.Image{}, func(as *wire.Assignment) {
-			as.App.Ports = []int{3306}
-			as.App.Volumes = volume
-		}, databaseOOMScore},
-	} {
-		var as wire.Assignment
-		c.change(&as)
-		if got := oomScore(&as, c.image); got != c.want {
-			t.Errorf("%s: got %d, want %d", name, got, c.want)
-		}
-	}
-}
 
 func TestUsualMemory(t *testing.T) {
 	now := time.Now()

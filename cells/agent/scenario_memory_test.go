@@ -94,3 +94,50 @@ func TestBlameMovesToALargerLeak(t *testing.T) {
 		c.await("only the large leak is blamed", func() bool { return large.isBlamed() && !small.isBlamed() })
 	})
 }
+
+func (p *placement) diesFirst() bool { return p.process().OOMScore() > 0 }
+
+func TestSlowLeakDiesBeforeALargerApp(t *testing.T) {
+	scenario(t, func(c *cell) {
+		free := c.limitMemory()
+		free.Store(500 * mib)
+		leak := c.run("leak")
+		large := c.run("large")
+		large.process().UseMemory(500 * mib)
+		time.Sleep(2 * app.StableTime)
+
+		leak.process().UseMemory(200 * mib)
+		free.Store(300 * mib)
+		time.Sleep(time.Minute)
+		c.want("an app may grow while there is room", !leak.diesFirst())
+
+		leak.process().UseMemory(450 * mib)
+		free.Store(50 * mib)
+		c.await("the leak dies first", leak.diesFirst)
+		c.want("the larger app doesn't", !large.diesFirst())
+
+		leak.process().UseMemory(mib)
+		c.await("the app has its usual score again", func() bool { return !leak.diesFirst() })
+	})
+}
+
+func TestSuddenLeakKillsABystanderOnlyOnce(t *testing.T) {
+	scenario(t, func(c *cell) {
+		c.limitMemory().Store(500 * mib)
+		leak := c.run("leak")
+		bystander := c.run("bystander")
+		time.Sleep(2 * app.StableTime)
+
+		leak.process().UseMemory(500 * mib)
+		bystander.process().KillForMemory()
+		bystander.awaitStart(2)
+		c.want("the leak dies next", leak.diesFirst())
+
+		time.Sleep(10 * time.Minute)
+		c.want("that lasts while it keeps the memory", leak.diesFirst())
+
+		leak.process().UseMemory(mib)
+		c.restart()
+		c.await("a new agent restores its score", func() bool { return !leak.diesFirst() })
+	})
+}

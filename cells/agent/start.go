@@ -114,6 +114,7 @@ func (in *instance) launch(ctx context.Context, s *lifecycle.State, img cells.Im
 	if s.IsTask() {
 		ctx = context.WithoutCancel(ctx) // the task would not be started again
 	}
+	in.oomScore.Store(new(spec.OOMScoreAdj))
 	in.memory.Store(&memoryTrend{began: time.Now(), usual: s.UsualMemory})
 	err = agent.cfg.Runtime.Start(ctx, spec)
 	agent.recordStart(a, err)

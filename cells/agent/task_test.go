@@ -137,6 +137,10 @@ func (h *fakeHost) Remove(_ context.Context, guid string) error {
 func (h *fakeHost) Pause(context.Context, string) error  { return nil }
 func (h *fakeHost) Resume(context.Context, string) error { return nil }
 
+func (*fakeHost) SetOOMScore(string, int) error { return nil }
+
+func (*fakeHost) ImageOf(context.Context, string) (cells.Image, error) { return cells.Image{}, nil }
+
 func (*fakeHost) DiskIO(string) int64 { return 0 }
 
 func (h *fakeHost) KeepVolume(_ context.Context, guid, path, dir string) error {

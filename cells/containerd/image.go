@@ -16,11 +16,13 @@ import (
 	"github.com/containerd/containerd/v2/core/content"
 	"github.com/containerd/containerd/v2/core/diff"
 	imagestore "github.com/containerd/containerd/v2/core/images"
+	"github.com/containerd/errdefs"
 	"github.com/containerd/platforms"
 	"github.com/opencontainers/go-digest"
 	"github.com/opencontainers/image-spec/identity"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"lattice/app"
 	"lattice/cells"
 	"lattice/internal/ratelimit"
 )
@@ -116,6 +118,24 @@ func (r *Runtime) loadImage(ctx context.Context, name string) (*image, error) {
 		return nil, newPullError(name, err)
 	}
 	return r.unpackAndInspect(ctx, img)
+}
+
+// ImageOf implements cells.Runtime.
+func (r *Runtime) ImageOf(ctx context.Context, guid string) (cells.Image, error) {
+	ctx = r.context(ctx)
+	c, err := r.client.ContainerService().Get(ctx, guid)
+	if errdefs.IsNotFound(err) {
+		err = app.ErrNotFound
+	}
+	if err != nil {
+		return cells.Image{}, fmt.Errorf("container %s: %w", guid, err)
+	}
+
+	img, err := r.loadImage(ctx, c.Image)
+	if err != nil {
+		return cells.Image{}, err
+	}
+	return img.Image, nil
 }
 
 // unpackAndInspect unpacks the image if necessary and reads its configuration.

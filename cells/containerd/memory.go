@@ -12,6 +12,7 @@ import (
 
 	"github.com/moby/sys/userns"
 
+	"lattice/app"
 	"lattice/cells"
 	"lattice/internal/oomscore"
 )
@@ -40,6 +41,33 @@ func oomScore(wanted int, mayProtect bool) int {
 // protectShim makes the kernel kill a shim last if the machine runs out of memory.
 func protectShim(pid int) {
 	_ = oomscore.Set(pid, shimOOMScore) // see mayProtectFromOOM
+}
+
+// SetOOMScore implements cells.Runtime.
+func (r *Runtime) SetOOMScore(guid string, score int) error {
+	const passes = 2 // the second one is for children that were started during the first
+
+	score = oomScore(score, mayProtectFromOOM())
+	for range passes {
+		pids, err := r.processes(guid)
+		if err != nil {
+			return fmt.Errorf("list the processes of container %s: %w", guid, err)
+		}
+		if len(pids) == 0 {
+			return fmt.Errorf("container %s is not running: %w", guid, app.ErrNotFound)
+		}
+
+		for _, pid := range pids {
+			current, err := oomscore.Get(pid)
+			if err == nil && current != score && current != oomscore.Max {
+				err = oomscore.Set(pid, score)
+			}
+			if err != nil && !errors.Is(err, os.ErrProcessDone) {
+				return fmt.Errorf("set the OOM score of container %s: %w", guid, err)
+			}
+		}
+	}
+	return nil
 }
 
 // memoryFile returns the path of a file of the memory controller, which has different names in cgroups v1 and v2.

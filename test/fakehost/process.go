@@ -106,6 +106,13 @@ func (p *Process) UseMemory(bytes int64) {
 	p.container.memory = bytes
 }
 
+// OOMScore returns the container's current OOM score.
+func (p *Process) OOMScore() int {
+	p.host.mu.Lock()
+	defer p.host.mu.Unlock()
+	return p.container.oomScore
+}
+
 // KillForMemory kills a main process as the kernel does when the whole cell has run out of memory.
 func (p *Process) KillForMemory() {
 	p.host.mu.Lock()

@@ -13,6 +13,7 @@ import (
 	"lattice/app"
 	"lattice/cells"
 	"lattice/cells/logship"
+	"lattice/internal/oomscore"
 )
 
 // killedCode is the exit code after SIGKILL.
@@ -37,6 +38,7 @@ type container struct {
 	swapped  bool
 	memory   int64 // bytes
 	oom      cells.OOM
+	oomScore int
 	cpu      time.Duration
 	diskIO   int64
 	conns    map[*conn]bool // incoming
@@ -72,6 +74,7 @@ func (h *Host) Start(ctx context.Context, s cells.Spec) error {
 		done:     make(chan struct{}),
 		files:    h.filesOf(s.Kept),
 		memory:   1 << 20,
+		oomScore: s.OOMScoreAdj,
 		conns:    map[*conn]bool{},
 	}
 	c.main = c.newProcess(context.Background(), s, output)
@@ -284,6 +287,30 @@ func (h *Host) Usage(_ context.Context, guid string) (cells.Usage, error) {
 		return cells.Usage{CPU: c.cpu}, nil
 	}
 	return cells.Usage{CPU: c.cpu, MemoryBytes: c.memory}, nil
+}
+
+// SetOOMScore changes what Process.OOMScore returns.
+func (h *Host) SetOOMScore(guid string, score int) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	c, err := h.running(guid)
+	if err == nil && c.oomScore != oomscore.Max {
+		c.oomScore = score
+	}
+	return err
+}
+
+// ImageOf implements cells.Runtime.
+func (h *Host) ImageOf(_ context.Context, guid string) (cells.Image, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	c := h.containers[guid]
+	if c == nil {
+		return cells.Image{}, fmt.Errorf("container %s: %w", guid, app.ErrNotFound)
+	}
+	return h.images[c.main.Image], nil
 }
 
 // DiskIO returns how many bytes Process.WriteFile has written.

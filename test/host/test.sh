@@ -134,14 +134,16 @@ database=$(instance db guid)
 fork=$(instance web.staging guid)
 
 get hello '/eat?mb=900' >/dev/null 2>&1 || true # the app dies before it answers
-check "the kernel kills the fork, and then the app" says '^\(hello\) 1000 .*\(hello\) 0' kills
+check "the kernel kills the fork, and then the app" says '^\(hello\) 1000 .*\(hello\) (0|999)' kills
 check "an alert names the app" eventually says 'hello has used up the memory' on a 'ltc alerts'
 check "the fork is asleep" says asleep instance web.staging sleep.state
 check "the fork has no container" on a "! ls -d /sys/fs/cgroup/lattice/*/$fork"
 check "another app still answers" get web-shop /
 
-on a 'ltc run cluster/postgres -- sh -c "for i in \$(seq 30); do dd if=/dev/zero bs=25M count=1 | sleep 30 & done; wait"' >/dev/null 2>&1 || true
-check "the kernel kills the many small workers of a task" says '\(dd\) 0' kills
+workers='for i in $(seq 30); do dd if=/dev/zero bs=25M count=1 | sleep 60 & done'
+await_score='for i in $(seq 50); do grep -Hx 999 /proc/self/oom_score_adj && break; sleep 1; done; sleep 10'
+check "a task that has grown gets a higher score" says oom_score_adj:999 on a "ltc run cluster/postgres -- sh -c '$workers; $await_score'"
+check "the kernel kills the many small workers of a task" says '\(dd\) (0|999)' kills
 check "it has never killed a process of the database" never_says ' -900' kills
 check "the database has kept running" says "$database" instance db guid
 check "the fork has stayed asleep" says asleep instance web.staging sleep.state

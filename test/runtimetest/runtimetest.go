@@ -134,6 +134,7 @@ func (c container) wantNotRunning() {
 	c.wantStop(time.Minute, false)
 	c.want("signal", c.Signal(c.ctx, c.guid, "SIGTERM"), nil)
 	c.want("pause", c.Pause(c.ctx, c.guid), app.ErrNotFound)
+	c.want("set the OOM score", c.SetOOMScore(c.guid, 900), app.ErrNotFound)
 
 	_, err := c.Exec(c.ctx, c.guid, cells.Command{Args: []string{Program, "exit", "0"}})
 	c.want("exec", err, app.ErrNotFound)
@@ -148,6 +149,9 @@ func testExit(c container) {
 	c.wantListed(false)
 	c.wantNotRunning()
 
+	if img, err := c.ImageOf(c.ctx, c.guid); err != nil || img.Name != c.Image {
+		c.t.Errorf("got the image %q and the error %v", img.Name, err)
+	}
 	if data, err := c.ReadFile(c.ctx, c.guid, "/result", 4); err != nil || string(data) != "four" {
 		c.t.Errorf("got the file %q and the error %v", data, err)
 	}
@@ -163,6 +167,8 @@ func testMissing(c container) {
 
 	_, err := c.Wait(c.ctx, c.guid)
 	c.want("wait", err, app.ErrNotFound)
+	_, err = c.ImageOf(c.ctx, c.guid)
+	c.want("image", err, app.ErrNotFound)
 	_, err = c.Usage(c.ctx, c.guid)
 	c.want("usage", err, app.ErrNotFound)
 	c.want("resume", c.Resume(c.ctx, c.guid), app.ErrNotFound)

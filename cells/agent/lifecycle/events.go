@@ -232,7 +232,7 @@ type Measured struct {
 }
 
 func (e Measured) apply(m *machine) {
-	if e.GUID != m.GUID || !m.hasProcess() {
+	if e.GUID != m.GUID || !m.HasProcess() {
 		return
 	}
 
@@ -302,7 +302,7 @@ type Exited struct {
 }
 
 func (e Exited) apply(m *machine) {
-	if m.hasProcess() {
+	if m.HasProcess() {
 		m.process.exited = &e
 	}
 }

@@ -59,7 +59,7 @@ var rules = map[Need]map[Hold]Rule{
 // Holds returns the holds on the container's process, or nil if there is no process.
 func (s *State) Holds() (all []Hold) {
 	add := func(h Hold, holds bool) {
-		if holds && s.hasProcess() {
+		if holds && s.HasProcess() {
 			all = append(all, h)
 		}
 	}
@@ -163,7 +163,7 @@ func (s *State) FreezeTarget() Freeze {
 }
 
 func (s *State) freezerIsSettled() bool {
-	return !s.hasProcess() || (!s.runs(JobFreeze) && s.freezer.actual == s.FreezeTarget())
+	return !s.HasProcess() || (!s.runs(JobFreeze) && s.freezer.actual == s.FreezeTarget())
 }
 
 func (s *State) mustChangeFreezer() bool {
@@ -197,7 +197,7 @@ func (m *machine) setFreezer(actual Freeze) {
 
 // afterFreeze handles the end of JobFreeze. After a failure, sleep and a user's pause give up, captures are told, and the job is retried.
 func (m *machine) afterFreeze(failure *Failure, cancelled bool) {
-	if !m.hasProcess() {
+	if !m.HasProcess() {
 		return
 	}
 	if failure == nil {

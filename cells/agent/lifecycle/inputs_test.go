@@ -87,7 +87,7 @@ var inputs = map[string]func(*world){
 	"flush-fails": event(SnapshotHooksEnded{Failed: true}),
 
 	"probe": func(w *world) {
-		if !w.probing && w.s.hasProcess() && w.s.allows(NeedCheck) {
+		if !w.probing && w.s.HasProcess() && w.s.allows(NeedCheck) {
 			w.probing = true
 			w.send(Entered{})
 		}

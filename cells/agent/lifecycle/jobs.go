@@ -120,7 +120,7 @@ func (m *machine) needs(j Job) bool {
 		mustFinish := m.Phase == Launching && m.Assignment.App.Restart != app.RestartAlways
 		return m.isStarting() && !m.mustEnd() && (!m.closing || mustFinish)
 	case JobWait:
-		return m.hasProcess() && (!m.closing || m.runs(JobStop, JobKill) || m.process.stopped)
+		return m.HasProcess() && (!m.closing || m.runs(JobStop, JobKill) || m.process.stopped)
 	case JobReleaseTraffic:
 		return m.sleeper.traffic != trafficOpen && !m.SleepsStopped() && !m.runs(JobHoldTraffic)
 	}
@@ -129,7 +129,7 @@ func (m *machine) needs(j Job) bool {
 		return false
 	}
 
-	mustStop := m.Phase == Stopping && m.hasProcess() && !m.process.stopped
+	mustStop := m.Phase == Stopping && m.HasProcess() && !m.process.stopped
 	switch j {
 	case JobWatch:
 		return m.Phase == Running && !m.stopsToSleep()
@@ -221,7 +221,7 @@ func (e Done) apply(m *machine) {
 		if e.Job != JobWait {
 			m.process.stopped = true
 		}
-		if failed && m.hasProcess() { // removing the container is the last resort
+		if failed && m.HasProcess() { // removing the container is the last resort
 			m.process.exited = m.unknownExit(*e.Failure)
 		}
 	case JobVisit:

@@ -70,7 +70,7 @@ func (m *machine) followOrders() {
 func (s *State) mustSignal() bool {
 	o := &s.Assignment.App.Orders
 	isNew := o.Kill > max(s.Container.Order, s.orders.signalled)
-	return s.hasNewOrders() && isNew && o.Signal != "SIGKILL" && (s.hasProcess() || s.Asleep())
+	return s.hasNewOrders() && isNew && o.Signal != "SIGKILL" && (s.HasProcess() || s.Asleep())
 }
 
 // signalAndPause takes the next step of the orders that need a process, and reports whether they are complete.

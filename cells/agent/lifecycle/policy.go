@@ -280,7 +280,7 @@ func (taskPolicy) finish(m *machine, reason string) {
 
 // enforceTimeout stops a task that has run for too long.
 func (m *machine) enforceTimeout() {
-	if !m.IsTask() || !m.hasProcess() || len(m.Holds()) > 0 || !m.freezerIsSettled() {
+	if !m.IsTask() || !m.HasProcess() || len(m.Holds()) > 0 || !m.freezerIsSettled() {
 		return
 	}
 

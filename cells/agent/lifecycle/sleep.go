@@ -306,7 +306,7 @@ func (m *machine) beginWaking(by string) {
 	switch {
 	case m.Phase == Running && !mayBeStarting:
 		m.wake(by)
-	case m.Phase == Dormant, m.Phase == Running && m.hasProcess() && m.sleeper.traffic == trafficHeld:
+	case m.Phase == Dormant, m.Phase == Running && m.HasProcess() && m.sleeper.traffic == trafficHeld:
 		m.sleeper.waking = true
 		m.Sleep.WokenBy = by
 		m.Sleep.Since = m.now.UTC()

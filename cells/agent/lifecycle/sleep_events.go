@@ -74,7 +74,7 @@ type Evicted struct {
 
 func (e Evicted) apply(m *machine) {
 	z := &m.sleeper
-	if !m.hasProcess() || m.stopsToSleep() || m.mustEnd() {
+	if !m.HasProcess() || m.stopsToSleep() || m.mustEnd() {
 		return
 	}
 

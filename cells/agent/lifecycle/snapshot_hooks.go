@@ -9,7 +9,7 @@ const awakeForHooks = "its pre_snapshot hook is running"
 // NeedsSnapshotHooks reports whether the instance has hooks, and a process with data that they may not have written out yet.
 func (s *State) NeedsSnapshotHooks() bool {
 	isFlushed := s.SleepsStopped() || (s.SleepsFrozen() && s.sleeper.flushed)
-	return len(s.Assignment.App.PreSnapshot) > 0 && s.hasProcess() && !s.IsTask() && !isFlushed
+	return len(s.Assignment.App.PreSnapshot) > 0 && s.HasProcess() && !s.IsTask() && !isFlushed
 }
 
 // SnapshotHookObstacle returns why the process can't run its hooks now, such as "it is paused", or "". These states can last

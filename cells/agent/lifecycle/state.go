@@ -213,8 +213,8 @@ func (s *State) AcceptsVisit() bool {
 // Saved reports whether the last attempt to save the record, successful or not, covered all changes.
 func (s *State) Saved() bool { return !s.disk.dirty && !s.runs(JobSave) }
 
-// hasProcess reports whether the container's process exists, as far as the cell knows.
-func (s *State) hasProcess() bool {
+// HasProcess reports whether the container's process exists, as far as the cell knows.
+func (s *State) HasProcess() bool {
 	return (s.Phase == Running || s.Phase == Stopping) && s.process.exited == nil
 }
 

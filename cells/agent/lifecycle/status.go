@@ -171,7 +171,7 @@ func (m *machine) pausedFor() string {
 	if m.lacksLease() {
 		return string(HoldLease)
 	}
-	if !m.hasProcess() || m.Container.Paused || m.Asleep() {
+	if !m.HasProcess() || m.Container.Paused || m.Asleep() {
 		return ""
 	}
 

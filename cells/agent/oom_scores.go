@@ -1,0 +1,118 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"lattice/app"
+	"lattice/app/wire"
+	"lattice/cells"
+	"lattice/internal/oomscore"
+)
+
+// These scores decide what the kernel kills first; see package oomscore. Other apps have a score of 0.
+const (
+	forkOOMScore     = oomscore.Max
+	leakOOMScore     = oomscore.Max - 1 // see chooseLeak; the runtime never takes the highest score away
+	databaseOOMScore = -600             // for what only looks like a database
+	serviceOOMScore  = -900             // for a managed database
+)
+
+// databasePorts are the standard ports of SQL Server, Oracle, MySQL and MariaDB, PostgreSQL, CouchDB, Redis and Valkey, Neo4j, InfluxDB,
+// ClickHouse, Cassandra, Elasticsearch, CockroachDB and MongoDB.
+var databasePorts = []int{1433, 1521, 3306, 5432, 5984, 6379, 7687, 8086, 8123, 9042, 9200, 26257, 27017}
+
+// oomScore returns the OOM score for the processes of an instance.
+func oomScore(as *wire.Assignment, img cells.Image) int {
+	a := &as.App
+	isDatabasePort := func(port int) bool { return slices.Contains(databasePorts, port) }
+	hasDatabasePort := slices.ContainsFunc(slices.Concat(img.Ports, a.Ports), isDatabasePort)
+	keepsData := len(a.Volumes) > 0 || len(img.Volumes) > 0
+
+	switch {
+	case as.Fork != "":
+		return forkOOMScore
+	case a.OOMScoreAdj != 0, as.Task != nil:
+		return a.OOMScoreAdj
+	case a.IsService():
+		return serviceOOMScore
+	case hasDatabasePort && keepsData:
+		return databaseOOMScore
+	}
+	return 0
+}
+
+// chooseLeak returns the container that the kernel should kill next, or the zero value to leave the choice to the kernel. The kernel
+// compares processes, so for an app that leaks in many small workers, it would kill a larger process of another app again and again.
+// Forks still go first, and databases last. inShortage means that the kernel has just killed something, and all forks are being evicted.
+func chooseLeak(all []containerSize, memory cells.Memory, inShortage bool) containerSize {
+	hasForks := slices.ContainsFunc(all, func(c containerSize) bool { return c.isFork })
+	if memory.Total == 0 || (hasForks && !inShortage) {
+		return containerSize{}
+	}
+
+	leak := largestGrowth(all)
+	hasGrown := leak.growth() > minGrowth(memory)
+	isThreat := inShortage || leak.isBlamed || memory.Free < memory.Total/10
+	if !hasGrown || !isThreat || leak.isFork || leak.isProtected {
+		return containerSize{}
+	}
+	return leak
+}
+
+// watchForLeak calls markLeak with the last measurements.
+func (a *Agent) watchForLeak() {
+	a.shortage.mu.Lock()
+	defer a.shortage.mu.Unlock()
+
+	a.markLeak(a.containerSizes(func(in *instance, _ string) int64 { return in.memory.Load().last.MemoryBytes }))
+}
+
+// markLeak gives leakOOMScore to the result of chooseLeak, and takes it from any other container. The caller holds a.shortage.mu.
+func (a *Agent) markLeak(all []containerSize) {
+	short := &a.shortage
+	leak := chooseLeak(all, a.cfg.Memory(), time.Since(short.at) < shortageTime).instance
+	if former := short.marked; former != nil && former != leak {
+		former.setOOMScore(*former.oomScore.Load())
+	}
+
+	short.marked = leak
+	if leak != nil {
+		leak.setOOMScore(leakOOMScore) // each time, because a session's processes begin with the usual score
+	}
+}
+
+// restoreOOMScore gives the usual score to a container that an earlier agent has started. That agent may have marked it as a leak, or
+// may have been a version that didn't protect databases.
+func (in *instance) restoreOOMScore(ctx context.Context) {
+	s := in.state()
+	if in.oomScore.Load() != nil || !s.HasProcess() {
+		return
+	}
+
+	img, err := in.agent.cfg.Runtime.ImageOf(ctx, s.GUID)
+	if errors.Is(err, app.ErrNotFound) || ctx.Err() != nil {
+		return
+	}
+	if err != nil { // the app's settings still give the right score in most cases
+		in.agent.cfg.Log.Warn("can't read a container's image", "app", s.Assignment.App.Name, "err", err)
+	}
+
+	score := oomScore(s.Assignment, img)
+	in.setOOMScore(score)
+	in.oomScore.CompareAndSwap(nil, &score)
+}
+
+// setOOMScore changes the score of the instance's container, if it has one.
+func (in *instance) setOOMScore(score int) {
+	s := in.state()
+	if !s.HasProcess() {
+		return
+	}
+
+	if err := in.agent.cfg.Runtime.SetOOMScore(s.GUID, score); err != nil && !errors.Is(err, app.ErrNotFound) {
+		in.agent.cfg.Log.Warn("can't set a container's OOM score", "app", s.Assignment.App.Name, "err", err)
+	}
+}

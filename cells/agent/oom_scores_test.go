@@ -1,0 +1,106 @@
+package agent
+
+import (
+	"math/rand/v2"
+	"testing"
+
+	"lattice/app"
+	"lattice/app/wire"
+	"lattice/cells"
+)
+
+func TestOOMScore(t *testing.T) {
+	postgres := cells.Image{Ports: []int{5432}, Volumes: []string{"/var/lib/postgresql"}}
+	volume := []app.Volume{{Source: "data", Path: "/data"}}
+
+	for name, c := range map[string]struct {
+		image  cells.Image
+		change func(*wire.Assignment)
+		want   int
+	}{
+		"an app":                    {cells.Image{Ports: []int{80}}, func(*wire.Assignment) {}, 0},
+		"an app with uploads":       {cells.Image{Ports: []int{80}}, func(as *wire.Assignment) { as.App.Volumes = volume }, 0},
+		"a proxy for a database":    {cells.Image{Ports: []int{5432}}, func(*wire.Assignment) {}, 0},
+		"a managed database":        {cells.Image{}, func(as *wire.Assignment) { as.App.ServiceTemplate = "redis" }, serviceOOMScore},
+		"an official image":         {postgres, func(*wire.Assignment) {}, databaseOOMScore},
+		"a database with its score": {postgres, func(as *wire.Assignment) { as.App.OOMScoreAdj = 300 }, 300},
+		"a task in its image":       {postgres, func(as *wire.Assignment) { as.Task = &app.TaskAssignment{} }, 0},
+		"a fork's database":         {postgres, func(as *wire.Assignment) { as.Fork = "staging" }, forkOOMScore},
+		"an image without ports": {cells.Image{}, func(as *wire.Assignment) {
+			as.App.Ports = []int{3306}
+			as.App.Volumes = volume
+		}, databaseOOMScore},
+	} {
+		var as wire.Assignment
+		c.change(&as)
+		if got := oomScore(&as, c.image); got != c.want {
+			t.Errorf("%s: got %d, want %d", name, got, c.want)
+		}
+	}
+}
+
+func TestChooseLeak(t *testing.T) {
+	var (
+		none     = containerSize{}
+		leak     = containerSize{bytes: 300, usual: 20}
+		blamed   = containerSize{bytes: 300, usual: 20, isBlamed: true}
+		mended   = containerSize{bytes: 30, usual: 20, isBlamed: true}
+		large    = containerSize{bytes: 600, usual: 550}
+		fork     = containerSize{bytes: 10, usual: 10, isFork: true}
+		database = containerSize{bytes: 600, usual: 50, isProtected: true}
+		full     = cells.Memory{Total: 1000, Free: 50}
+		roomy    = cells.Memory{Total: 1000, Free: 600}
+	)
+
+	for name, c := range map[string]struct {
+		all        []containerSize
+		memory     cells.Memory
+		inShortage bool
+		want       containerSize
+	}{
+		"no containers":                {nil, full, true, none},
+		"unknown memory":               {[]containerSize{leak}, cells.Memory{}, true, none},
+		"growth with room to spare":    {[]containerSize{leak}, roomy, false, none},
+		"a cell that is almost full":   {[]containerSize{large, leak}, full, false, leak},
+		"nothing has grown much":       {[]containerSize{large}, full, true, none},
+		"a kill has made room":         {[]containerSize{leak}, roomy, true, leak},
+		"its victim is backing off":    {[]containerSize{blamed}, roomy, false, blamed},
+		"the leak has been restarted":  {[]containerSize{large, mended}, full, true, none},
+		"a fork has to go first":       {[]containerSize{fork, leak}, full, false, none},
+		"the fork is being evicted":    {[]containerSize{fork, leak}, full, true, leak},
+		"a database has grown further": {[]containerSize{database, leak}, full, true, none},
+	} {
+		if got := chooseLeak(c.all, c.memory, c.inShortage); got != c.want {
+			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
+		}
+	}
+}
+
+func TestChooseLeakKeepsTheOrder(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 2))
+	sometimes := func() bool { return r.IntN(4) == 0 }
+
+	chosen := 0
+	for range 5000 {
+		all := make([]containerSize, r.IntN(5))
+		for i := range all {
+			all[i] = containerSize{new(instance), r.Int64N(400), r.Int64N(200), sometimes(), sometimes(), sometimes()}
+		}
+		inShortage := sometimes()
+		leak := chooseLeak(all, cells.Memory{Total: 1000, Free: r.Int64N(300)}, inShortage)
+		if leak.instance == nil {
+			continue
+		}
+
+		chosen++
+		for _, other := range all {
+			overtakesFork := other.isFork && !inShortage
+			if leak.isProtected || overtakesFork || other.growth() > leak.growth() {
+				t.Fatalf("chose %+v from %+v", leak, all)
+			}
+		}
+	}
+	if chosen == 0 {
+		t.Error("no leak was ever chosen")
+	}
+}
