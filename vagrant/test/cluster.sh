@@ -132,7 +132,8 @@ eventually answers 1
 
 step "an app reads from one on the other cell, over the kernel's WireGuard"
 with_busybox=(lattice/hello --config-file "$(command -v busybox):/bin/busybox:0755" --user root --memory-mb 32 --timeout 10m)
-ltc create db "${with_busybox[@]}" --volume data:/data -- /bin/busybox httpd -f -p 8080 -h /data
+slow_to_stop='trap "sleep 70; touch /data/stopped; exit" TERM; httpd -f -p 8080 -h /data & wait'
+ltc create db "${with_busybox[@]}" --volume data:/data --stop-grace 3m -- /bin/busybox sh -c "$slow_to_stop"
 ltc create client "${with_busybox[@]}" --avoid db
 db_cell=$(cells_of db)
 # write_data replaces a file of 1 MiB in the volume, and read_data fetches it from the other app.
@@ -160,12 +161,9 @@ kill $load
 [ ! -s "$failed" ] || { echo "requests failed:"; cat "$failed"; exit 1; }
 
 step "a reboot of $db_cell, which has the volume"
-boot_id() { on "$db_cell" 'cat /proc/sys/kernel/random/boot_id'; }
-first_boot=$(boot_id)
-rebooted() { now=$(boot_id) && [ "$now" != "$first_boot" ]; }
-on "$db_cell" 'sudo systemd-run --quiet --on-active=1 --timer-property=AccuracySec=1s systemctl reboot'
-eventually rebooted
+vagrant --no-tty reload "$db_cell"
 eventually read_data
+ltc exec db -- /bin/busybox test -e /data/stopped || fail "the power was cut while the app was stopping"
 eventually answers 0
 eventually answers 1
 
