@@ -246,9 +246,15 @@ func (ac appContext) suggestCellMemory() []Suggestion {
 	}
 }
 
-// suggestLowerMemory suggests a limit for an instance that has used up its cell's memory: half of what it had then.
+// suggestLowerMemory suggests a limit for an instance that has used up its cell's memory: halfway between its usual size and what it
+// had then. If the app has a limit, that memory was reserved for it, and other apps have taken the room.
 func (ac appContext) suggestLowerMemory() Suggestion {
-	mb := max(ac.instance.MemoryGrowth.Bytes>>21, app.MinMemoryMB)
+	if ac.status.App.MemoryMB > 0 {
+		return Suggestion{ac.command("app top --sort memory"), "shows what else uses the memory; this app has stayed within its limit"}
+	}
+
+	growth := ac.instance.MemoryGrowth
+	mb := max((growth.UsualBytes+growth.Bytes)/2>>20, app.MinMemoryMB)
 	command := ac.command("update %s -m %dM", ac.status.App.Name, mb)
 	if ac.instance.MemoryBytes > mb<<20 { // the new instance wouldn't fit beside this one
 		command += " --strategy recreate"

@@ -50,6 +50,8 @@ func TestSummaries(t *testing.T) {
 	crashed := func(reason string, cause app.Cause) app.Instance {
 		return app.Instance{State: app.Crashed, Cell: "c1", Crashes: 4, Reason: reason, Cause: cause, RetryAt: noon.Add(2 * time.Hour)}
 	}
+	grown := crashed("was killed because its cell ran out of memory", app.CauseCellMemory)
+	grown.MemoryGrowth = app.MemoryGrowth{At: facts().Now, UsualBytes: 150 << 20, Bytes: 250 << 20}
 	up := app.Instance{State: app.Running, Cell: "c1", Since: noon}
 
 	for name, tt := range map[string]struct {
@@ -114,6 +116,9 @@ func TestSummaries(t *testing.T) {
 			nil, false, "ran out of memory", "ltc update web -m 512M"},
 		"the cell's memory": {web(crashed("was killed because its cell ran out of memory", app.CauseCellMemory)),
 			nil, false, "its cell ran out of memory", "ltc alerts"},
+		"a leak": {with(web(grown), func(a *app.App) { a.MemoryMB = 0 }),
+			nil, false, "grew from 150M", "ltc update web -m 200M"},
+		"growth within the limit": {web(grown), nil, false, "grew from 150M", "ltc app top"},
 		"full disk": {web(crashed("the disk of cell c1 is full: free some space there", app.CauseCellDisk)),
 			[]app.Cell{alive, cell("c2", app.CellAlive, 100)}, false, "disk of cell c1 is full", "ltc cell drain c1"},
 		"port never opened": {web(crashed("not healthy within 1m0s: port 8080 does not answer", app.CauseStartTimeout)),
