@@ -11705,7 +11705,7 @@ components:
           description: of the cell's ID.
           $ref: '#/components/schemas/Holder'
     MemoryGrowth:
-      description: A MemoryGrowth records that an instance had grown more than any other when its cell ran out of memory. The kernel may have killed other instances for it. The zero value means that this hasn't happened, or that the cell's version doesn't report it.
+      description: A MemoryGrowth records that an instance's app had grown more than any other when its cell ran out of memory. The kernel may have killed other instances for it. The zero value means that this hasn't happened, or that the cell's version doesn't report it.
       type: object
       properties:
         at:

@@ -7,7 +7,7 @@ import (
 	"lattice/app/human"
 )
 
-// A MemoryGrowth records that an instance had grown more than any other when its cell ran out of memory. The kernel may have killed
+// A MemoryGrowth records that an instance's app had grown more than any other when its cell ran out of memory. The kernel may have killed
 // other instances for it. The zero value means that this hasn't happened, or that the cell's version doesn't report it.
 type MemoryGrowth struct {
 	At         time.Time `json:"at"`          // when the cell last ran out of memory

@@ -1,8 +1,10 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,6 +20,9 @@ import (
 const (
 	// shortageTime is how long a shortage of memory lasts after the last kill.
 	shortageTime = 30 * time.Second
+
+	// maxShortageTime is how long kills count as the same shortage. A new one has to be reported before the alert ends.
+	maxShortageTime = app.FailureWindow / 2
 
 	// trendTime is the time constant of an instance's average memory.
 	trendTime = 24 * time.Hour
@@ -40,6 +45,7 @@ func (t memoryTrend) after(u cells.Usage, now time.Time) memoryTrend {
 	case now.Sub(t.began) < app.StableTime: // all that an instance's first process takes meanwhile is growth
 	case t.usual == 0:
 		t.usual = u.MemoryBytes
+	case t.at.IsZero(): // an earlier agent has saved the average, but not its time
 	default:
 		weight := min(1, float64(now.Sub(t.at))/float64(trendTime))
 		t.usual += int64(weight * float64(u.MemoryBytes-t.usual))
@@ -68,33 +74,41 @@ func (t memoryTrend) sizeAtKill(u cells.Usage, free int64) int64 {
 // A containerSize has the facts about one container for deciding which has caused a shortage.
 type containerSize struct {
 	instance     *instance
-	bytes, usual int64 // see app.MemoryGrowth
+	app          string // for a task, the placement's ID
+	bytes, usual int64  // see app.MemoryGrowth
 	isFork       bool
-	isProtected  bool // it's a database, or its score isn't known yet
-	isBlamed     bool // for a recent shortage
+	isProtected  bool // it's a database, has a memory limit, or its score isn't known yet
 }
 
 func (c containerSize) growth() int64 { return c.bytes - c.usual }
 
-// minGrowth returns the number of bytes up to which a container's growth doesn't explain a shortage.
+// minGrowth returns the number of bytes up to which an app's growth doesn't explain a shortage.
 func minGrowth(memory cells.Memory) int64 { return memory.Total / 10 }
 
-// largestGrowth returns the container that is furthest above its usual size, or the zero value if none has grown.
-func largestGrowth(all []containerSize) (largest containerSize) {
+// largestGrowth finds the app whose containers together are furthest above their usual sizes. It returns that app's container that has
+// grown the most, and the whole app's growth in bytes. Both are zero if nothing has grown.
+func largestGrowth(all []containerSize) (largest containerSize, growth int64) {
+	byApp := map[string]int64{}
 	for _, c := range all {
-		if c.growth() > largest.growth() {
+		byApp[c.app] += max(c.growth(), 0)
+	}
+
+	for _, c := range all {
+		if cmp.Or(cmp.Compare(byApp[c.app], growth), cmp.Compare(c.growth(), largest.growth())) > 0 {
 			largest = c
+			growth = byApp[c.app]
 		}
 	}
-	return largest
+	return largest, growth
 }
 
 // A memoryShortage is the cell's last shortage of memory.
 type memoryShortage struct {
 	mu      sync.Mutex // guards the fields below; lock it before Agent.mu
+	began   time.Time  // the time of the first kill, which is reported
 	at      time.Time  // of the last kill
 	culprit *instance  // nil if nothing has grown much
-	growth  int64      // the culprit's, in bytes
+	growth  int64      // of the culprit's app, in bytes
 	marked  *instance  // has leakOOMScore; may be nil
 
 	unclaimed atomic.Pointer[time.Time] // app.HostStatus.OutOfMemoryAt; may be nil
@@ -143,8 +157,9 @@ func (a *Agent) handleShortage(ctx context.Context, victim *instance, victimByte
 	short.mu.Lock()
 	defer short.mu.Unlock()
 
-	if time.Since(short.at) >= shortageTime {
+	if time.Since(short.at) >= shortageTime || time.Since(short.began) >= maxShortageTime {
 		a.cfg.Log.Warn("the cell has run out of memory", "killed", victim.assignment().App.Name)
+		short.began = time.Now()
 		short.culprit = nil
 		short.growth = minGrowth(a.cfg.Memory())
 	}
@@ -156,20 +171,21 @@ func (a *Agent) handleShortage(ctx context.Context, victim *instance, victimByte
 	})
 	a.markLeak(sizes)
 
-	if largest := largestGrowth(append(sizes, victim.size(victimBytes))); largest.growth() > short.growth {
+	others := slices.DeleteFunc(sizes, func(c containerSize) bool { return c.instance == victim })
+	if largest, growth := largestGrowth(append(others, victim.size(victimBytes))); growth > short.growth {
 		if short.culprit != nil && short.culprit != largest.instance {
 			short.culprit.send(lifecycle.Grew{})
 		}
 		short.culprit = largest.instance
-		short.growth = largest.growth()
-		short.culprit.send(lifecycle.Grew{MemoryGrowth: app.MemoryGrowth{At: short.at.UTC(), UsualBytes: largest.usual, Bytes: largest.bytes}})
+		short.growth = growth
+		short.culprit.send(lifecycle.Grew{MemoryGrowth: app.MemoryGrowth{At: short.began.UTC(), UsualBytes: largest.usual, Bytes: largest.bytes}})
 	}
 
 	appHasAlert := short.culprit != nil && !short.culprit.state().IsTask() && short.culprit.assignment().Fork == ""
 	if appHasAlert {
 		short.unclaimed.Store(nil)
 	} else {
-		short.unclaimed.Store(new(short.at.UTC()))
+		short.unclaimed.Store(new(short.began.UTC()))
 	}
 
 	for _, in := range a.allInstances() {
@@ -192,14 +208,19 @@ func (a *Agent) containerSizes(measure func(in *instance, guid string) int64) (a
 // size describes the instance's container, which uses so many bytes.
 func (in *instance) size(bytes int64) containerSize {
 	s := in.state()
+	name := s.Assignment.App.Name
+	if s.IsTask() {
+		name = in.id
+	}
+
 	score := in.oomScore.Load()
 	return containerSize{
 		instance:    in,
+		app:         name,
 		bytes:       bytes,
 		usual:       in.memory.Load().usual,
 		isFork:      s.Assignment.Fork != "",
-		isProtected: score == nil || *score < 0,
-		isBlamed:    s.MemoryGrowth.IsRecent(time.Now()),
+		isProtected: score == nil || *score < 0 || s.Assignment.App.MemoryMB > 0,
 	}
 }
 

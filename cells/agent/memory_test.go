@@ -31,6 +31,10 @@ func TestUsualMemory(t *testing.T) {
 	if got := use(500, 10*time.Minute); got > 105 {
 		t.Errorf("after ten minutes of a leak, it usually has %d MiB", got)
 	}
+	trend = memoryTrend{usual: trend.usual}
+	if got := use(500, time.Minute); got > 105 {
+		t.Errorf("after the agent's restart, it usually has %d MiB", got)
+	}
 	if got := use(500, 7*trendTime); got < 495 {
 		t.Errorf("after a week with a full cache, it usually has %d MiB", got)
 	}

@@ -46,20 +46,21 @@ func oomScore(as *wire.Assignment, img cells.Image) int {
 
 // chooseLeak returns the container that the kernel should kill next, or the zero value to leave the choice to the kernel. The kernel
 // compares processes, so for an app that leaks in many small workers, it would kill a larger process of another app again and again.
-// Forks still go first, and databases last. inShortage means that the kernel has just killed something, and all forks are being evicted.
+// Forks still go first, and databases last. An app with a limit is never chosen, because that memory was reserved for it.
+// inShortage means that the kernel has just killed something, and all forks are being evicted.
 func chooseLeak(all []containerSize, memory cells.Memory, inShortage bool) containerSize {
 	hasForks := slices.ContainsFunc(all, func(c containerSize) bool { return c.isFork })
-	if memory.Total == 0 || (hasForks && !inShortage) {
+	isAlmostFull := memory.Free < memory.Total/10
+	appsAreNext := inShortage || (isAlmostFull && !hasForks)
+	if memory.Total == 0 || !appsAreNext {
 		return containerSize{}
 	}
 
-	leak := largestGrowth(all)
-	hasGrown := leak.growth() > minGrowth(memory)
-	isThreat := inShortage || leak.isBlamed || memory.Free < memory.Total/10
-	if !hasGrown || !isThreat || leak.isFork || leak.isProtected {
-		return containerSize{}
+	candidates := slices.DeleteFunc(slices.Clone(all), func(c containerSize) bool { return c.isFork || c.isProtected })
+	if leak, growth := largestGrowth(candidates); growth > minGrowth(memory) {
+		return leak
 	}
-	return leak
+	return containerSize{}
 }
 
 // watchForLeak calls markLeak with the last measurements.

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"math/rand/v2"
+	"strconv"
 	"testing"
 
 	"lattice/app"
@@ -42,12 +43,12 @@ func TestOOMScore(t *testing.T) {
 func TestChooseLeak(t *testing.T) {
 	var (
 		none     = containerSize{}
-		leak     = containerSize{bytes: 300, usual: 20}
-		blamed   = containerSize{bytes: 300, usual: 20, isBlamed: true}
-		mended   = containerSize{bytes: 30, usual: 20, isBlamed: true}
-		large    = containerSize{bytes: 600, usual: 550}
-		fork     = containerSize{bytes: 10, usual: 10, isFork: true}
-		database = containerSize{bytes: 600, usual: 50, isProtected: true}
+		leak     = containerSize{app: "leak", bytes: 300, usual: 20}
+		large    = containerSize{app: "large", bytes: 600, usual: 550}
+		first    = containerSize{app: "scaled", bytes: 150}
+		second   = containerSize{app: "scaled", bytes: 160}
+		fork     = containerSize{app: "fork", bytes: 400, isFork: true}
+		database = containerSize{app: "db", bytes: 600, usual: 50, isProtected: true}
 		full     = cells.Memory{Total: 1000, Free: 50}
 		roomy    = cells.Memory{Total: 1000, Free: 600}
 	)
@@ -64,11 +65,11 @@ func TestChooseLeak(t *testing.T) {
 		"a cell that is almost full":   {[]containerSize{large, leak}, full, false, leak},
 		"nothing has grown much":       {[]containerSize{large}, full, true, none},
 		"a kill has made room":         {[]containerSize{leak}, roomy, true, leak},
-		"its victim is backing off":    {[]containerSize{blamed}, roomy, false, blamed},
-		"the leak has been restarted":  {[]containerSize{large, mended}, full, true, none},
+		"an app's instances add up":    {[]containerSize{first, leak, second}, full, false, second},
+		"only a database has grown":    {[]containerSize{database, large}, full, true, none},
 		"a fork has to go first":       {[]containerSize{fork, leak}, full, false, none},
 		"the fork is being evicted":    {[]containerSize{fork, leak}, full, true, leak},
-		"a database has grown further": {[]containerSize{database, leak}, full, true, none},
+		"a database has grown further": {[]containerSize{database, leak}, full, true, leak},
 	} {
 		if got := chooseLeak(c.all, c.memory, c.inShortage); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
@@ -84,7 +85,7 @@ func TestChooseLeakKeepsTheOrder(t *testing.T) {
 	for range 5000 {
 		all := make([]containerSize, r.IntN(5))
 		for i := range all {
-			all[i] = containerSize{new(instance), r.Int64N(400), r.Int64N(200), sometimes(), sometimes(), sometimes()}
+			all[i] = containerSize{new(instance), strconv.Itoa(r.IntN(3)), r.Int64N(400), r.Int64N(200), sometimes(), sometimes()}
 		}
 		inShortage := sometimes()
 		leak := chooseLeak(all, cells.Memory{Total: 1000, Free: r.Int64N(300)}, inShortage)
@@ -95,7 +96,7 @@ func TestChooseLeakKeepsTheOrder(t *testing.T) {
 		chosen++
 		for _, other := range all {
 			overtakesFork := other.isFork && !inShortage
-			if leak.isProtected || overtakesFork || other.growth() > leak.growth() {
+			if leak.isProtected || overtakesFork || leak.growth() <= 0 {
 				t.Fatalf("chose %+v from %+v", leak, all)
 			}
 		}

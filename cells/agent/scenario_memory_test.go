@@ -116,12 +116,16 @@ func TestSlowLeakDiesBeforeALargerApp(t *testing.T) {
 		c.await("the leak dies first", leak.diesFirst)
 		c.want("the larger app doesn't", !large.diesFirst())
 
+		c.restart()
+		time.Sleep(time.Minute)
+		c.want("a new agent still knows the leak", leak.diesFirst())
+
 		leak.process().UseMemory(mib)
 		c.await("the app has its usual score again", func() bool { return !leak.diesFirst() })
 	})
 }
 
-func TestSuddenLeakKillsABystanderOnlyOnce(t *testing.T) {
+func TestSuddenLeakDiesAfterItsFirstVictim(t *testing.T) {
 	scenario(t, func(c *cell) {
 		c.limitMemory().Store(500 * mib)
 		leak := c.run("leak")
@@ -133,11 +137,37 @@ func TestSuddenLeakKillsABystanderOnlyOnce(t *testing.T) {
 		bystander.awaitStart(2)
 		c.want("the leak dies next", leak.diesFirst())
 
-		time.Sleep(10 * time.Minute)
-		c.want("that lasts while it keeps the memory", leak.diesFirst())
-
 		leak.process().UseMemory(mib)
 		c.restart()
 		c.await("a new agent restores its score", func() bool { return !leak.diesFirst() })
+	})
+}
+
+func TestAppWithinItsLimitIsNoLeak(t *testing.T) {
+	scenario(t, func(c *cell) {
+		c.limitMemory()
+		p := c.run("web", func(as *wire.Assignment) { as.App.MemoryMB = 512 })
+		time.Sleep(2 * app.StableTime)
+
+		p.process().UseMemory(400 * mib)
+		time.Sleep(time.Minute)
+		c.want("it keeps its score", !p.diesFirst())
+	})
+}
+
+// The alert appears a few seconds after the reported time, so it would vanish at each kill if that time moved.
+func TestShortageKeepsItsTime(t *testing.T) {
+	scenario(t, func(c *cell) {
+		c.limitMemory()
+		p := c.run("web")
+		p.process().KillForMemory()
+		c.await("the cell is blamed", c.cellIsBlamed)
+		began := c.brain.lastReport().HostStatus.OutOfMemoryAt
+
+		p.awaitStart(2)
+		time.Sleep(time.Second)
+		p.process().KillForMemory()
+		time.Sleep(time.Minute)
+		c.want("the time is the same", c.brain.lastReport().HostStatus.OutOfMemoryAt.Equal(began))
 	})
 }

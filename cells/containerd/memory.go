@@ -32,8 +32,10 @@ var mayProtectFromOOM = sync.OnceValue(func() bool { return mayRaiseLimits() && 
 // all that have no positive score move up instead.
 func oomScore(wanted int, mayProtect bool) int {
 	switch {
-	case mayProtect, wanted > 0:
+	case mayProtect:
 		return wanted
+	case wanted > 0:
+		return max(wanted, fallbackOOMScore/2) // above any database's
 	}
 	return fallbackOOMScore + wanted/2
 }

@@ -16,6 +16,9 @@ func TestOOMScoresKeepTheirOrder(t *testing.T) {
 		if database >= ordinary || ordinary >= fork || database <= shimOOMScore || (database < 0 && !mayProtect) {
 			t.Errorf("with mayProtect=%v: got %d, %d and %d", mayProtect, database, ordinary, fork)
 		}
+		if got := oomScore(1, mayProtect); got <= oomScore(-600, mayProtect) {
+			t.Errorf("with mayProtect=%v: a user's 1 became %d, which outlasts a database", mayProtect, got)
+		}
 		if got := oomScore(300, mayProtect); got != 300 {
 			t.Errorf("with mayProtect=%v: a user's 300 became %d", mayProtect, got)
 		}

@@ -116,7 +116,7 @@ func TestAppsThatRunButFail(t *testing.T) {
 
 		"failed hook": {changes{func(in *input) { in.Apps[0].Instances[0].SnapshotHookFailed = true }}, "backup-failed", "failed"},
 
-		"filled its cell":    {changes{grew(now)}, "out-of-memory", "its cell ran out of memory; nothing else there had grown as much"},
+		"filled its cell":    {changes{grew(now)}, "out-of-memory", "its cell ran out of memory; no other app there had grown as much"},
 		"and keeps crashing": {changes{grew(now), crashLoop}, "crash-loop out-of-memory", ""},
 		"another cause":      {changes{ranOut(now)}, "out-of-memory", "another program on its machine has taken the memory"},
 		"a fork grew":        {changes{ranOut(now), grew(now), isFork}, "out-of-memory", "and its cell ran out of memory"},
