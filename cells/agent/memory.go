@@ -78,6 +78,7 @@ type containerSize struct {
 	bytes, usual int64  // see app.MemoryGrowth
 	isFork       bool
 	isProtected  bool // it's a database, has a memory limit, or its score isn't known yet
+	isBlamed     bool // for a recent shortage
 }
 
 func (c containerSize) growth() int64 { return c.bytes - c.usual }
@@ -221,6 +222,7 @@ func (in *instance) size(bytes int64) containerSize {
 		usual:       in.memory.Load().usual,
 		isFork:      s.Assignment.Fork != "",
 		isProtected: score == nil || *score < 0 || s.Assignment.App.MemoryMB > 0,
+		isBlamed:    s.MemoryGrowth.IsRecent(time.Now()),
 	}
 }
 

@@ -50,17 +50,23 @@ func oomScore(as *wire.Assignment, img cells.Image) int {
 // inShortage means that the kernel has just killed something, and all forks are being evicted.
 func chooseLeak(all []containerSize, memory cells.Memory, inShortage bool) containerSize {
 	hasForks := slices.ContainsFunc(all, func(c containerSize) bool { return c.isFork })
-	isAlmostFull := memory.Free < memory.Total/10
-	appsAreNext := inShortage || (isAlmostFull && !hasForks)
-	if memory.Total == 0 || !appsAreNext {
+	if memory.Total == 0 || (hasForks && !inShortage) {
 		return containerSize{}
 	}
 
 	candidates := slices.DeleteFunc(slices.Clone(all), func(c containerSize) bool { return c.isFork || c.isProtected })
-	if leak, growth := largestGrowth(candidates); growth > minGrowth(memory) {
-		return leak
+	leak, growth := largestGrowth(candidates)
+
+	margin := memory.Total / 10
+	if slices.ContainsFunc(all, func(c containerSize) bool { return c.app == leak.app && c.isBlamed }) {
+		margin = memory.Total / 2 // it has filled the cell before, and may do so again before the next measurement
 	}
-	return containerSize{}
+
+	isThreat := inShortage || memory.Free < margin
+	if !isThreat || growth <= minGrowth(memory) {
+		return containerSize{}
+	}
+	return leak
 }
 
 // watchForLeak calls markLeak with the last measurements.

@@ -44,12 +44,14 @@ func TestChooseLeak(t *testing.T) {
 	var (
 		none     = containerSize{}
 		leak     = containerSize{app: "leak", bytes: 300, usual: 20}
+		blamed   = containerSize{app: "leak", bytes: 300, usual: 20, isBlamed: true}
 		large    = containerSize{app: "large", bytes: 600, usual: 550}
 		first    = containerSize{app: "scaled", bytes: 150}
 		second   = containerSize{app: "scaled", bytes: 160}
 		fork     = containerSize{app: "fork", bytes: 400, isFork: true}
 		database = containerSize{app: "db", bytes: 600, usual: 50, isProtected: true}
 		full     = cells.Memory{Total: 1000, Free: 50}
+		busy     = cells.Memory{Total: 1000, Free: 400}
 		roomy    = cells.Memory{Total: 1000, Free: 600}
 	)
 
@@ -61,7 +63,9 @@ func TestChooseLeak(t *testing.T) {
 	}{
 		"no containers":                {nil, full, true, none},
 		"unknown memory":               {[]containerSize{leak}, cells.Memory{}, true, none},
-		"growth with room to spare":    {[]containerSize{leak}, roomy, false, none},
+		"growth with room to spare":    {[]containerSize{leak}, busy, false, none},
+		"a known leak grows again":     {[]containerSize{blamed}, busy, false, blamed},
+		"the same on an empty cell":    {[]containerSize{blamed}, roomy, false, none},
 		"a cell that is almost full":   {[]containerSize{large, leak}, full, false, leak},
 		"nothing has grown much":       {[]containerSize{large}, full, true, none},
 		"a kill has made room":         {[]containerSize{leak}, roomy, true, leak},
@@ -85,7 +89,7 @@ func TestChooseLeakKeepsTheOrder(t *testing.T) {
 	for range 5000 {
 		all := make([]containerSize, r.IntN(5))
 		for i := range all {
-			all[i] = containerSize{new(instance), strconv.Itoa(r.IntN(3)), r.Int64N(400), r.Int64N(200), sometimes(), sometimes()}
+			all[i] = containerSize{new(instance), strconv.Itoa(r.IntN(3)), r.Int64N(400), r.Int64N(200), sometimes(), sometimes(), sometimes()}
 		}
 		inShortage := sometimes()
 		leak := chooseLeak(all, cells.Memory{Total: 1000, Free: r.Int64N(300)}, inShortage)

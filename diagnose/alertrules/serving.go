@@ -46,9 +46,12 @@ func (d *detector) checkMemoryGrowth(st app.Status) {
 
 		c := about("growth", name, app.AlertOutOfMemory, fmt.Sprintf("%s has used up the memory of cell %s", name, in.Cell))
 		c.Cause = fmt.Sprintf("%s %s; no other app there had grown as much", in.Name(), in.MemoryGrowth)
+		if st.App.Instances > 1 {
+			c.Cause += " as this app's instances together"
+		}
 		c.Command = program + " explain " + name
 		c.Advice = "This shows how to give it a memory limit that protects the other apps."
-		if st.App.MemoryMB > 0 {
+		if st.App.MemoryMB > 0 && in.Revision == st.App.Revision {
 			c.Advice = "It has stayed within its limit, so give the cell's other apps limits, too, or add a cell."
 		}
 		c.Since = in.MemoryGrowth.At

@@ -256,7 +256,7 @@ func (ac appContext) suggestLowerMemory() Suggestion {
 	growth := ac.instance.MemoryGrowth
 	mb := max((growth.UsualBytes+growth.Bytes)/2>>20, app.MinMemoryMB)
 	command := ac.command("update %s -m %dM", ac.status.App.Name, mb)
-	if ac.instance.MemoryBytes > mb<<20 { // the new instance wouldn't fit beside this one
+	if ac.instance.MemoryBytes+mb<<20 > growth.Bytes { // the new instance wouldn't fit beside this one
 		command += " --strategy recreate"
 	}
 	return Suggestion{command, "limits its memory, so that it leaves some for other apps"}

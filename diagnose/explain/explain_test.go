@@ -51,6 +51,7 @@ func TestSummaries(t *testing.T) {
 		return app.Instance{State: app.Crashed, Cell: "c1", Crashes: 4, Reason: reason, Cause: cause, RetryAt: noon.Add(2 * time.Hour)}
 	}
 	grown := crashed("was killed because its cell ran out of memory", app.CauseCellMemory)
+	grown.MemoryBytes = 140 << 20
 	grown.MemoryGrowth = app.MemoryGrowth{At: facts().Now, UsualBytes: 150 << 20, Bytes: 250 << 20}
 	up := app.Instance{State: app.Running, Cell: "c1", Since: noon}
 
@@ -117,7 +118,7 @@ func TestSummaries(t *testing.T) {
 		"the cell's memory": {web(crashed("was killed because its cell ran out of memory", app.CauseCellMemory)),
 			nil, false, "its cell ran out of memory", "ltc alerts"},
 		"a leak": {with(web(grown), func(a *app.App) { a.MemoryMB = 0 }),
-			nil, false, "grew from 150M", "ltc update web -m 200M"},
+			nil, false, "grew from 150M", "ltc update web -m 200M --strategy recreate"},
 		"growth within the limit": {web(grown), nil, false, "grew from 150M", "ltc app top"},
 		"full disk": {web(crashed("the disk of cell c1 is full: free some space there", app.CauseCellDisk)),
 			[]app.Cell{alive, cell("c2", app.CellAlive, 100)}, false, "disk of cell c1 is full", "ltc cell drain c1"},
