@@ -67,6 +67,7 @@ require (
 	github.com/spf13/viper v1.21.0
 	github.com/summerwind/h2spec v2.2.1+incompatible
 	github.com/tg123/go-htpasswd v1.2.5
+	github.com/trustelem/zxcvbn v1.0.1
 	github.com/tonistiigi/fsutil v0.0.0-20261103125000-e075fd9305eb
 	github.com/vishvananda/netlink v1.3.1
 	github.com/vishvananda/netns v0.0.5

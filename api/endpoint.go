@@ -24,6 +24,7 @@ type Operation struct {
 	Scope    Scope
 	OwnCheck string // why the handler checks projects itself; if empty, ByHandler refuses everybody
 	Deploys  bool   // open to deploys on the brain; never set if the endpoint deletes a volume or gives out a credential
+	Previews bool   // the path names previews or their parent, and is open to a token that only has those; see app.Principal.ForPreviews
 	Audit    Audit
 
 	// Params lists the accepted parameters. Other query parameters never reach the handler, and cause a request that

@@ -17,7 +17,7 @@ var (
 		Summary: "Fork a project", Returns: "The fork, which is created in the background until it is ready or has failed.",
 	})
 	GetFork = declare[None, app.ForkStatus]("forks.getFork", "GET /forks/:name", Operation{
-		Role: Viewers, Scope: ByProject,
+		Role: Viewers, Scope: ByProject, Previews: true,
 		Summary: "Get a fork", Returns: "The fork. Editors get its password, and the details of its error.",
 	})
 	ChangeFork = declare[app.ForkChange, app.ForkStatus]("forks.changeFork", "PATCH /forks/:name", Operation{
@@ -29,7 +29,7 @@ var (
 		Summary: "Replace a fork's data with its parent's", Returns: "The fork, which is refreshed in the background. It keeps its apps.",
 	})
 	RemoveFork = declare[None, None]("forks.removeFork", "DELETE /forks/:name", Operation{
-		Role: Editors, Scope: ByProject,
+		Role: Editors, Scope: ByProject, Previews: true,
 		Params:  []Param{param[bool](InQuery, "free_name", "Instead, let ordinary projects have the name of a fork that is gone.")},
 		Summary: "Remove a fork with its data", Returns: "It is being removed, and is listed until its cells have deleted everything.",
 	})

@@ -5,11 +5,11 @@ import "lattice/app"
 // The endpoints for previews and restore drills, both of which are forks.
 var (
 	ListPreviews = declare[None, []app.Preview]("forks.listPreviews", "GET /projects/:name/previews", Operation{
-		Role: Viewers, Scope: ByProject,
+		Role: Viewers, Scope: ByProject, Previews: true,
 		Summary: "List the previews of a project", Returns: "The previews by branch, including those that have failed or were skipped.",
 	})
 	ProvidePreview = declare[app.PreviewRequest, app.Preview]("forks.providePreview", "PUT /projects/:name/previews", Operation{
-		Role: Editors, Scope: ByProject,
+		Role: Editors, Scope: ByProject, Previews: true,
 		Summary: "Create the preview of a branch, or postpone its expiry",
 		Returns: "The preview. Wait until its fork is ready, and then upload a deploy to `FORK/SET`.",
 	})

@@ -37,6 +37,6 @@ type SSH struct {
 	Fingerprint string `json:"fingerprint"` // of the host key: SHA256:…
 }
 
-// Settings are options of the whole cluster, by the names of their flags: domain, dashboard-host, acme-url, acme-email, acme-ca,
-// acme-dns, acme-dns-credentials and acme-dns-resolver. In a change, an empty value restores the default.
+// Settings are options of the whole cluster, by the names of their flags: domain, dashboard-host, api-allow, acme-url, acme-email,
+// acme-ca, acme-dns, acme-dns-credentials and acme-dns-resolver. In a change, an empty value restores the default.
 type Settings map[string]string

@@ -6847,9 +6847,10 @@ components:
         - `rollback`
         - `new-version`: of an image that an app follows.
         - `receiver-failing`
+        - `failed-logins`
         - `background-work`: any other Problem.
       type: string
-      enum: [app-down, crash-loop, port-closed, requests-failing, out-of-memory, machine-lost, disk-full, disk-failed, memory-full, volume-full, certificate, task-failed, backup-failed, deploy-failed, copy-behind, failover, rollback, new-version, receiver-failing, background-work, ""]
+      enum: [app-down, crash-loop, port-closed, requests-failing, out-of-memory, machine-lost, disk-full, disk-failed, memory-full, volume-full, certificate, task-failed, backup-failed, deploy-failed, copy-behind, failover, rollback, new-version, receiver-failing, failed-logins, background-work, ""]
     AllowedImages:
       description: AllowedImages lists which images may run.
       type: object
@@ -9588,6 +9589,9 @@ components:
         count:
           description: the number of similar events merged into this event; 0 means 1.
           type: integer
+        fork_of:
+          description: set by the journal to the parent, if the event has happened in a fork.
+          type: string
         actions:
           description: '`actions` lists the changes to a Compose service''s container in order, in Docker''s terms.'
           type: array
@@ -9862,7 +9866,11 @@ components:
           type: string
           format: date-time
         basic_auth:
-          description: '`basic_auth` protects the routes that have no password of their own, as in RouteOptions. It''s empty for a public fork.'
+          description: '`basic_auth` protects all routes, before any password of their own. It has the form of `RouteOptions.basic_auth`. It''s empty for a public fork.'
+          type: array
+          items: {type: string}
+        replaced_secrets:
+          description: the sorted keys of `ForkSettings.secrets`; deploys leave these alone.
           type: array
           items: {type: string}
         data:
@@ -9892,6 +9900,9 @@ components:
           description: its outgoing connections; by default, those in the parent's settings for forks.
           type: array
           items: {type: string, examples: ['public:443/tcp', 10.1.0.0/16]}
+        new_password:
+          description: replace its password, and end its visitors' logins.
+          type: boolean
     ForkCopy:
       description: A ForkCopy says what a fork gets of a BackupSource, whose Directory may also be a host path without a grant, or on NFS.
       type: object
@@ -9942,6 +9953,9 @@ components:
           description: its outgoing connections; by default, those in the parent's settings for forks.
           type: array
           items: {type: string, examples: ['public:443/tcp', 10.1.0.0/16]}
+        new_password:
+          description: replace its password, and end its visitors' logins.
+          type: boolean
     ForkRole:
       description: |-
         A ForkRole marks the containers of a fork, and is empty for all others. A container keeps its role for life, so it stays confined even if the brain no longer knows the fork.
@@ -9958,6 +9972,10 @@ components:
           description: '`variables` has the sorted names of the variables that differ in forks. The brain keeps their values elsewhere.'
           type: array
           items: {type: string}
+        secrets:
+          description: '`secrets` maps the name of a secret to another secret of the project, whose content it has in forks.'
+          type: object
+          additionalProperties: {type: string}
         scrub:
           description: run in order, with the parent's code, before anything else sees the data.
           type: array
@@ -9986,6 +10004,10 @@ components:
           description: the variables that no longer differ.
           type: array
           items: {type: string}
+        secrets:
+          description: added to `ForkSettings.secrets`; an empty value removes an entry.
+          type: object
+          additionalProperties: {type: string}
         scrub:
           description: replaces all commands.
           type: array
@@ -10069,7 +10091,11 @@ components:
           type: string
           format: date-time
         basic_auth:
-          description: '`basic_auth` protects the routes that have no password of their own, as in RouteOptions. It''s empty for a public fork.'
+          description: '`basic_auth` protects all routes, before any password of their own. It has the form of `RouteOptions.basic_auth`. It''s empty for a public fork.'
+          type: array
+          items: {type: string}
+        replaced_secrets:
+          description: the sorted keys of `ForkSettings.secrets`; deploys leave these alone.
           type: array
           items: {type: string}
         data:
@@ -10684,7 +10710,7 @@ components:
           type: string
           format: date-time
         command:
-          description: the command of the last process, with the image's defaults; at most 1,000 characters.
+          description: of the last process, with the image's defaults; at most 1,000 characters.
           type: string
         paused:
           description: a user has frozen the container's processes.
@@ -11783,7 +11809,7 @@ components:
           description: 'editor or viewer; empty: the user''s, but at most editor.'
           $ref: '#/components/schemas/Role'
         projects:
-          description: 'the only projects that it has access to; empty: the user''s.'
+          description: 'the only projects that it has access to, or their PreviewsOf; empty: the user''s.'
           type: array
           items: {type: string}
         created_at:
@@ -11812,6 +11838,9 @@ components:
           description: 'how long it works; 0: until it is removed.'
           type: string
           examples: [1m30s]
+        previews:
+          description: it only has the previews of `projects`, which it can also create and remove.
+          type: boolean
     NetworkPeer:
       description: A NetworkPeer is a cell that others connect to.
       type: object
@@ -11911,7 +11940,7 @@ components:
           description: 'editor or viewer; empty: the user''s, but at most editor.'
           $ref: '#/components/schemas/Role'
         projects:
-          description: 'the only projects that it has access to; empty: the user''s.'
+          description: 'the only projects that it has access to, or their PreviewsOf; empty: the user''s.'
           type: array
           items: {type: string}
         created_at:
@@ -12067,8 +12096,9 @@ components:
         - `ends`: the work is deleted or revoked.
         - `pauses`: the settings are kept, but nothing runs until somebody takes over.
         - `stays`: the work passes to the project, and continues.
+        - `changes`: a password that the owner knows is replaced.
       type: string
-      enum: [ends, pauses, stays]
+      enum: [ends, pauses, stays, changes]
     Owner:
       description: An Owner identifies the Principal of a stored record. The owner's rights are looked up whenever the record acts. The zero value means that an earlier version stored the record without an owner.
       type: object
@@ -13433,7 +13463,7 @@ components:
           description: 'omitted: defaults.'
           $ref: '#/components/schemas/RouteOptions'
     RouteConfig:
-      description: RouteConfig is the part of an app that routers need. The only secrets included are the password hashes for basic authentication.
+      description: RouteConfig is the part of an app that routers need. The only secrets included are those for checking the passwords of routes and forks.
       type: object
       required: [name]
       properties:
@@ -13527,6 +13557,13 @@ components:
           $ref: '#/components/schemas/AccessRules'
         fork_of:
           description: '`Status.fork_of`.'
+          type: string
+        fork_auth:
+          description: Status.ForkAuth.
+          type: array
+          items: {type: string}
+        fork_key:
+          description: Status.ForkKey.
           type: string
         sleep_paths:
           description: As in `App`.
@@ -13745,6 +13782,9 @@ components:
         certificates:
           description: 'only if `whole`; omitted: unchanged.'
           $ref: '#/components/schemas/CertificateSettings'
+        dashboard_url:
+          description: 'for redirects of its host; only if `whole`; empty: unchanged.'
+          type: string
         peers:
           description: all peers in the private network; empty if unchanged.
           type: array
@@ -14375,7 +14415,7 @@ components:
           type: [array, "null"]
           items: {type: string}
     Settings:
-      description: 'Settings are options of the whole cluster, by the names of their flags: domain, dashboard-host, acme-url, acme-email, acme-ca, acme-dns, acme-dns-credentials and acme-dns-resolver. In a change, an empty value restores the default.'
+      description: 'Settings are options of the whole cluster, by the names of their flags: domain, dashboard-host, api-allow, acme-url, acme-email, acme-ca, acme-dns, acme-dns-credentials and acme-dns-resolver. In a change, an empty value restores the default.'
       type: object
       additionalProperties: {type: string}
     SharedQuota:
@@ -15962,7 +16002,7 @@ components:
           description: such as ssh-key, log-drain or schedule.
           $ref: '#/components/schemas/WorkKind'
         name:
-          description: unique within `kind`.
+          description: unique within `kind` and `owner`.
           type: string
         project:
           description: empty if the work belongs to no project.
@@ -15975,7 +16015,7 @@ components:
           type: string
           format: date-time
         outcome:
-          description: whether the work ends, pauses or stays without the owner's rights.
+          description: whether the work ends, pauses, stays or changes without the owner's rights.
           $ref: '#/components/schemas/Outcome'
         needs_admin:
           description: the work needs admin rights, for example to connect to any address.
@@ -15994,5 +16034,7 @@ components:
         - `app-updates`: automatic updates, see Follow.
         - `schedule-callback`
         - `project-updates`
+        - `invitation`
+        - `fork-password`: its Owner is a user who has seen the password.
       type: string
-      enum: [ssh-key, join-token, log-drain, alert-receiver, task-callback, schedule, repository, app-updates, schedule-callback, project-updates]
+      enum: [ssh-key, join-token, log-drain, alert-receiver, task-callback, schedule, repository, app-updates, schedule-callback, project-updates, invitation, fork-password]

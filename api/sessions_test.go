@@ -67,7 +67,7 @@ func (f *fakeUsers) UserByName(name string) (app.Principal, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	c, ok := f.all[name]
-	return c, ok
+	return c, ok || name == app.AdminName
 }
 
 // secretApp is an app with what a viewer must not see.

@@ -31,6 +31,8 @@ type UserRequest struct {
 
 // An InvitationRequest invites a new user, or an existing one again.
 type InvitationRequest struct {
+	Owner app.Owner `json:"-"` // set by the server to the calling user
+
 	Name     string   `json:"name"`
 	Role     string   `json:"role,omitempty"`     // admin, editor or viewer; empty: viewer, or editor with Projects
 	Projects []string `json:"projects,omitempty"` // as in UserStatus
@@ -77,6 +79,8 @@ type NamedTokenRequest struct {
 	Role     app.Role     `json:"role,omitempty"`     // editor or viewer; empty: the caller's, but at most editor
 	Projects []string     `json:"projects,omitempty"` // the only projects that it has access to; empty: the caller's
 	TTL      app.Duration `json:"ttl,omitzero"`       // how long it works; 0: until it is removed
+
+	Previews bool `json:"previews,omitempty"` // it only has the previews of Projects, which it can also create and remove
 }
 
 // A NewNamedToken is a named token with its secret, which can't be retrieved again.

@@ -10,26 +10,27 @@ type AlertRule string
 
 // Alert rules. Consumers must accept unknown rules.
 const (
-	AlertAppDown     AlertRule = "app-down"
-	AlertCrashLoop   AlertRule = "crash-loop"
-	AlertClosedPort  AlertRule = "port-closed"
-	AlertRequests    AlertRule = "requests-failing"
-	AlertOutOfMemory AlertRule = "out-of-memory" // the kernel keeps killing processes of an app, or an app has used up its cell's memory
-	AlertMachineLost AlertRule = "machine-lost"  // the machine's cell, brain or both are lost
-	AlertDisk        AlertRule = "disk-full"
-	AlertDiskFailed  AlertRule = "disk-failed" // it returns errors or doesn't respond
-	AlertMemory      AlertRule = "memory-full" // of a machine or an app
-	AlertVolume      AlertRule = "volume-full"
-	AlertCertificate AlertRule = "certificate"
-	AlertTask        AlertRule = "task-failed"
-	AlertBackup      AlertRule = "backup-failed"
-	AlertDeploy      AlertRule = "deploy-failed"
-	AlertCopyBehind  AlertRule = "copy-behind"
-	AlertFailover    AlertRule = "failover" // of the leader or a volume
-	AlertRollback    AlertRule = "rollback"
-	AlertNewVersion  AlertRule = "new-version" // of an image that an app follows
-	AlertDelivery    AlertRule = "receiver-failing"
-	AlertBackground  AlertRule = "background-work" // any other Problem
+	AlertAppDown      AlertRule = "app-down"
+	AlertCrashLoop    AlertRule = "crash-loop"
+	AlertClosedPort   AlertRule = "port-closed"
+	AlertRequests     AlertRule = "requests-failing"
+	AlertOutOfMemory  AlertRule = "out-of-memory" // the kernel keeps killing processes of an app, or an app has used up its cell's memory
+	AlertMachineLost  AlertRule = "machine-lost"  // the machine's cell, brain or both are lost
+	AlertDisk         AlertRule = "disk-full"
+	AlertDiskFailed   AlertRule = "disk-failed" // it returns errors or doesn't respond
+	AlertMemory       AlertRule = "memory-full" // of a machine or an app
+	AlertVolume       AlertRule = "volume-full"
+	AlertCertificate  AlertRule = "certificate"
+	AlertTask         AlertRule = "task-failed"
+	AlertBackup       AlertRule = "backup-failed"
+	AlertDeploy       AlertRule = "deploy-failed"
+	AlertCopyBehind   AlertRule = "copy-behind"
+	AlertFailover     AlertRule = "failover" // of the leader or a volume
+	AlertRollback     AlertRule = "rollback"
+	AlertNewVersion   AlertRule = "new-version" // of an image that an app follows
+	AlertDelivery     AlertRule = "receiver-failing"
+	AlertFailedLogins AlertRule = "failed-logins"
+	AlertBackground   AlertRule = "background-work" // any other Problem
 )
 
 // Limits for alerts.

@@ -80,9 +80,9 @@ type Spec struct {
 	// Lattice's, as described in docs/guides/from-compose.md.
 	Compose bool `json:"compose,omitempty"`
 
-	Command []string `json:"command,omitempty"` // replaces the image's ENTRYPOINT and CMD; empty: use the image's
+	Command []string `json:"command,omitempty" secret:"command"` // replaces the image's ENTRYPOINT and CMD; empty: use the image's
 	// replaces the image's CMD; appended to Command or the image's ENTRYPOINT
-	Args      []string          `json:"args,omitempty"`
+	Args      []string          `json:"args,omitempty" secret:"command"`
 	Dir       string            `json:"dir,omitempty"`                // working directory; empty: the image's, or /
 	User      string            `json:"user,omitempty"`               // name[:group] or uid[:gid]; empty: the image's
 	Env       map[string]string `json:"env,omitempty" secret:"value"` // the values must never be logged

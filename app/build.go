@@ -37,16 +37,19 @@ const (
 	BuildHeader     = "X-Lattice-Build" // marks registry requests from a build, which are authorized only by the build's token
 )
 
+// DeploySource, followed by a deploy's ID, is the Build.Source of that deploy's builds. No directory name has this prefix.
+const DeploySource = "deploy/"
+
 // A Build describes how to build an image from source. Builds run as tasks.
 type Build struct {
 	Image  string `json:"image"`          // name of the new image: cluster/NAME[:TAG]
 	Source string `json:"from,omitempty"` // where the source came from, for display only
 
-	Dockerfile string            `json:"dockerfile,omitempty"`          // path in the source; empty: Dockerfile
-	Inline     string            `json:"inline,omitempty"`              // content of the Dockerfile, in place of a file in the source
-	Target     string            `json:"target,omitempty"`              // the build stage to stop at; defaults to the last stage
-	Args       map[string]string `json:"args,omitempty" secret:"value"` // build arguments, or the environment of buildpacks
-	NoCache    bool              `json:"no_cache,omitempty"`            // don't use the build cache
+	Dockerfile string            `json:"dockerfile,omitempty"`              // path in the source; empty: Dockerfile
+	Inline     string            `json:"inline,omitempty" secret:"command"` // content of the Dockerfile, in place of a file in the source
+	Target     string            `json:"target,omitempty"`                  // the build stage to stop at; defaults to the last stage
+	Args       map[string]string `json:"args,omitempty" secret:"value"`     // build arguments, or the environment of buildpacks
+	NoCache    bool              `json:"no_cache,omitempty"`                // don't use the build cache
 	// names of the project's secrets by the ID that RUN --mount=type=secret uses
 	Secrets map[string]string `json:"secrets,omitempty"`
 

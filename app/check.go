@@ -33,8 +33,8 @@ type Check struct {
 	StatusCodes string `json:"statuses,omitempty"` // accepted codes, such as "200-299,401"; empty: 200-399
 
 	// For CheckCommand, set either Command or Exec.
-	Command string   `json:"command,omitempty"` // run with /bin/sh -c
-	Exec    []string `json:"exec,omitempty"`    // a program with arguments, run without a shell
+	Command string   `json:"command,omitempty" secret:"command"` // run with /bin/sh -c
+	Exec    []string `json:"exec,omitempty" secret:"command"`    // a program with arguments, run without a shell
 
 	Timeout  Duration `json:"timeout"`           // for each attempt
 	Interval Duration `json:"interval,omitzero"` // between attempts; 0: DefaultCheckInterval, or DefaultStartupInterval for App.Startup

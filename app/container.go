@@ -17,11 +17,11 @@ type ContainerStatus struct {
 	// StartedAt is when the last process started. The time is zero before the first start, during a start, and after a
 	// failed start.
 	StartedAt time.Time `json:"started_at,omitzero"`
-	Command   string    `json:"command,omitempty"`   // the command of the last process, with the image's defaults; at most 1,000 characters
-	Paused    bool      `json:"paused,omitempty"`    // a user has frozen the container's processes
-	Exits     int       `json:"exits,omitempty"`     // how many times the container has exited
-	LastExit  *Exit     `json:"last_exit,omitempty"` // the most recent exit, if any; kept while the container runs again
-	Order     uint64    `json:"order,omitempty"`     // the last order that the cell has accepted, see Orders
+	Command   string    `json:"command,omitempty" secret:"command"` // of the last process, with the image's defaults; at most 1,000 characters
+	Paused    bool      `json:"paused,omitempty"`                   // a user has frozen the container's processes
+	Exits     int       `json:"exits,omitempty"`                    // how many times the container has exited
+	LastExit  *Exit     `json:"last_exit,omitempty"`                // the most recent exit, if any; kept while the container runs again
+	Order     uint64    `json:"order,omitempty"`                    // the last order that the cell has accepted, see Orders
 }
 
 // An Exit is the end of a container's process.

@@ -26,9 +26,24 @@ type Event struct {
 	Message  string    `json:"message"`            // a sentence in plain English, without secrets
 	Count    int       `json:"count,omitempty"`    // the number of similar events merged into this event; 0 means 1
 
+	ForkOf string `json:"fork_of,omitempty"` // set by the journal to the parent, if the event has happened in a fork
+
 	// Actions lists the changes to a Compose service's container in order, in Docker's terms; see ContainerActions.
 	Actions  []string `json:"actions,omitempty"`
 	ExitCode int      `json:"exit_code,omitempty"` // of the action "die"
+}
+
+// Project returns the project of e's app or task, or else the one that its actor acts for, as in "build in shop", or else "".
+func (e Event) Project() string {
+	if name := cmp.Or(e.App, e.Task); name != "" {
+		return ProjectOf(name)
+	}
+	for _, prefix := range []string{"repository of ", "webhook of ", "build in ", "project "} {
+		if project, ok := strings.CutPrefix(e.Actor, prefix); ok {
+			return project
+		}
+	}
+	return ""
 }
 
 // NoIndex is the Index of an Event that doesn't concern a single instance.
@@ -56,6 +71,7 @@ const (
 	EventForkReady   = "fork.ready"   // created or refreshed; App is the fork's name in its parent, such as staging.shop
 	EventForkFailed  = "fork.failed"  // App is as for EventForkReady
 	EventForkRemoved = "fork.removed" // Message: which, and why
+	EventForkStopped = "fork.stopped" // its parent needs the quota
 	EventForkExpires = "fork.expires" // a preview no longer follows its branch; Message: why, and when it expires
 
 	EventFollowAvailable = "follow.available" // a new version of an app's image isn't deployed yet; Message: which, and why
@@ -145,7 +161,8 @@ const (
 
 	EventsLost = "events.lost" // Message: how many, and why
 
-	EventAudit = "audit" // prefix of kinds such as audit.login: a user's change that no other event records
+	EventAudit     = "audit"      // prefix of kinds such as audit.login: a user's change that no other event records
+	EventAuditRead = "audit.read" // a user has read a project's variables, or has dumped a database
 )
 
 // RequestEvent returns the audit event of a request that changes something, at any port. target must be escaped, and have no secrets.

@@ -41,8 +41,11 @@ type Fork struct {
 	CreatedAt time.Time `json:"created_at"`
 	ExpiresAt time.Time `json:"expires_at,omitzero"` // when the fork is deleted with its data; zero: never
 
-	// BasicAuth protects the routes that have no password of their own, as in RouteOptions. It's empty for a public fork.
+	// BasicAuth protects all routes, before any password of their own. It has the form of RouteOptions.BasicAuth.
+	// It's empty for a public fork.
 	BasicAuth []string `json:"basic_auth,omitempty" secret:"password"`
+
+	ReplacedSecrets []string `json:"replaced_secrets,omitempty"` // the sorted keys of ForkSettings.Secrets; deploys leave these alone
 
 	Data    []ForkedData `json:"data,omitempty"`     // what was copied
 	LeftOut []string     `json:"left_out,omitempty"` // what the parent has and the fork doesn't, as phrases
@@ -85,6 +88,14 @@ func (f *Fork) IsSettled() bool { return f.State == ForkReady || f.State == Fork
 
 // IsRemoved reports whether f, which may be nil, only reserves a name.
 func (f *Fork) IsRemoved() bool { return f != nil && f.State == ForkRemoved }
+
+// SecretsFrom returns the parent if f has got its variables and secrets, and otherwise "". f may be nil.
+func (f *Fork) SecretsFrom() string {
+	if f == nil || f.Source.Empty {
+		return ""
+	}
+	return f.Parent
+}
 
 // LatestBackup, as ForkSource.Backup, stands for the newest moment of which all the data has backups.
 const LatestBackup = "latest"
@@ -140,6 +151,8 @@ type ForkChange struct {
 	TTL    *Duration     `json:"ttl,omitempty"`    // from now until the fork expires; 0: never; 7 days by default
 	Public *bool         `json:"public,omitempty"` // its routes have no password
 	Allow  *[]EgressRule `json:"allow,omitempty"`  // its outgoing connections; by default, those in the parent's settings for forks
+
+	NewPassword bool `json:"new_password,omitempty"` // replace its password, and end its visitors' logins
 }
 
 // Validate returns an ErrInvalid if the TTL is too short.
@@ -170,6 +183,9 @@ type ForkSettings struct {
 	// Variables has the sorted names of the variables that differ in forks. The brain keeps their values elsewhere.
 	Variables []string `json:"variables,omitempty"`
 
+	// Secrets maps the name of a secret to another secret of the project, whose content it has in forks.
+	Secrets map[string]string `json:"secrets,omitempty"`
+
 	Scrub []AppCommand `json:"scrub,omitempty"` // run in order, with the parent's code, before anything else sees the data
 	Skip  []string     `json:"skip,omitempty"`  // volumes and directories that start empty, by name or path
 	Allow []EgressRule `json:"allow,omitempty"` // the outgoing connections that new forks may make
@@ -180,8 +196,8 @@ type ForkSettings struct {
 
 // An AppCommand runs in a container of an app.
 type AppCommand struct {
-	App     string   `json:"app"`     // without the project
-	Command []string `json:"command"` // a program with arguments
+	App     string   `json:"app"`                      // without the project
+	Command []string `json:"command" secret:"command"` // a program with arguments
 }
 
 // Validate returns an ErrInvalid unless c has an app and a command.
@@ -211,8 +227,9 @@ type PreviewSettings struct {
 
 // Validate returns an ErrInvalid unless s can be stored.
 func (s ForkSettings) Validate() error {
-	if max(len(s.Scrub), len(s.Skip), len(s.Allow), len(s.Previews.Branches)) > maxForkSettings {
-		return Invalid("the settings for forks have too many commands, volumes, rules or patterns: use at most %d of each", maxForkSettings)
+	if max(len(s.Scrub), len(s.Skip), len(s.Allow), len(s.Previews.Branches), len(s.Secrets)) > maxForkSettings {
+		return Invalid("the settings for forks have too many commands, volumes, secrets, rules or patterns: use at most %d of each",
+			maxForkSettings)
 	}
 	if n := s.Previews.Max; n < 0 || n > MaxForks {
 		return Invalid("a project can't have %d previews: use 1 to %d", n, MaxForks)
@@ -241,6 +258,8 @@ type ForkSettingsChange struct {
 	Set   map[string]string `json:"set,omitempty" secret:"value"` // the values that variables have in new forks
 	Unset []string          `json:"unset,omitempty"`              // the variables that no longer differ
 
+	Secrets map[string]string `json:"secrets,omitempty"` // added to ForkSettings.Secrets; an empty value removes an entry
+
 	Scrub    *[]AppCommand    `json:"scrub,omitempty"`    // replaces all commands
 	Skip     *[]string        `json:"skip,omitempty"`     // replaces the list
 	Allow    *[]EgressRule    `json:"allow,omitempty"`    // replaces all rules
@@ -252,6 +271,15 @@ type ForkSettingsChange struct {
 func (c ForkSettingsChange) Apply(s ForkSettings) ForkSettings {
 	names := slices.AppendSeq(slices.Clone(s.Variables), maps.Keys(c.Set))
 	s.Variables = sortedUnique(slices.DeleteFunc(names, func(name string) bool { return slices.Contains(c.Unset, name) }))
+
+	secrets := maps.Collect(maps.All(s.Secrets))
+	maps.Copy(secrets, c.Secrets)
+	maps.DeleteFunc(secrets, func(_, other string) bool { return other == "" })
+	s.Secrets = nil
+	if len(secrets) > 0 {
+		s.Secrets = secrets
+	}
+
 	s.Scrub = *cmp.Or(c.Scrub, &s.Scrub)
 	s.Skip = *cmp.Or(c.Skip, &s.Skip)
 	s.Allow = *cmp.Or(c.Allow, &s.Allow)
@@ -266,6 +294,15 @@ func (p Project) QuotaOwner() string {
 		return p.Fork.Parent
 	}
 	return p.Name
+}
+
+// LimitGroup returns the name under which a project counts against the limits that protect brains and routers. parent is empty unless
+// the project is a fork. All forks of a project share one name, so that more forks give nobody more, and take nothing from production.
+func LimitGroup(project, parent string) string {
+	if parent == "" {
+		return project
+	}
+	return parent + "'s forks"
 }
 
 // A ForkIndex knows the parent of each fork. It is safe for concurrent use. The zero value has no forks, and so does nil.
@@ -287,6 +324,9 @@ func (x *ForkIndex) Parent(project string) string {
 	}
 	return ""
 }
+
+// LimitGroup is the function LimitGroup for any project.
+func (x *ForkIndex) LimitGroup(project string) string { return LimitGroup(project, x.Parent(project)) }
 
 // hasParentsSecrets reports whether a project is a fork whose apps may still have their parent's variables, or data that isn't scrubbed.
 func (x *ForkIndex) hasParentsSecrets(project string) bool {
@@ -318,13 +358,4 @@ func (who Principal) ProjectsAndForks() []string {
 	}
 	slices.Sort(forks)
 	return slices.Concat(who.Projects, forks)
-}
-
-// RouteAccess returns the rules for all HTTP routes of the app, including its fork's password.
-func (s *Status) RouteAccess() AccessRules {
-	rules := s.App.Access
-	if len(rules.BasicAuth) == 0 {
-		rules.BasicAuth = s.ForkAuth
-	}
-	return rules
 }

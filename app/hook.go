@@ -15,7 +15,7 @@ const MaxHooks = 20
 // Spec.PreStart get a separate container instead, where Command, User and Dir default to the image's values.
 type Hook struct {
 	Image   string            `json:"image,omitempty"`              // only for Spec.PreStart; empty: the app's
-	Command []string          `json:"command"`                      // a program with arguments
+	Command []string          `json:"command" secret:"command"`     // a program with arguments
 	User    string            `json:"user,omitempty"`               // in the format of Spec.User; empty: the app's
 	Dir     string            `json:"dir,omitempty"`                // working directory; empty: the app's
 	Env     map[string]string `json:"env,omitempty" secret:"value"` // in addition to the app's
@@ -118,4 +118,13 @@ func ValidateCommandOptions(env []string, user, dir string) error {
 		return Invalid("working directory %s must be an absolute path such as /app", quote(dir))
 	}
 	return nil
+}
+
+// Images returns the names of the image and of the images of the pre_start hooks. A hook without its own image has an empty name.
+func (s Spec) Images() []string {
+	images := []string{s.Image}
+	for _, h := range s.PreStart {
+		images = append(images, h.Image)
+	}
+	return images
 }

@@ -296,6 +296,7 @@ type Status struct {
 
 	ForkOf   string   `json:"fork_of,omitempty"`   // the parent, if the app's project is a fork
 	ForkAuth []string `json:"-" secret:"password"` // Fork.BasicAuth of the app's project, for routers
+	ForkKey  string   `json:"-" secret:"value"`    // signs the cookies of the fork's visitors; unlike ForkAuth, no user can read it
 }
 
 // KnownPorts returns the ports of the app, starting with the primary port. The image's ports are only known while the

@@ -16,7 +16,7 @@ type NamedToken struct {
 	UserID string `json:"user_id"` // tells the user from a later one of the same name
 
 	Role     Role     `json:"role,omitempty"`     // editor or viewer; empty: the user's, but at most editor
-	Projects []string `json:"projects,omitempty"` // the only projects that it has access to; empty: the user's
+	Projects []string `json:"projects,omitempty"` // the only projects that it has access to, or their PreviewsOf; empty: the user's
 
 	CreatedAt time.Time `json:"created_at"`
 	ExpiresAt time.Time `json:"expires_at,omitzero"` // zero: never
@@ -54,7 +54,7 @@ func (t NamedToken) Principal(user Principal, now time.Time) Principal {
 		return who
 	}
 
-	who.Projects = slices.DeleteFunc(slices.Clone(t.Projects), func(p string) bool { return !user.HasProject(p) })
+	who.Projects = slices.DeleteFunc(slices.Clone(t.Projects), func(p string) bool { return !user.HasProject(ProjectOfEntry(p)) })
 	if len(who.Projects) == 0 { // that would mean all
 		return Principal{}
 	}

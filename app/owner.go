@@ -74,6 +74,8 @@ const (
 
 	WorkScheduleCallback WorkKind = "schedule-callback"
 	WorkProjectUpdates   WorkKind = "project-updates"
+	WorkInvitation       WorkKind = "invitation"
+	WorkForkPassword     WorkKind = "fork-password" // its Owner is a user who has seen the password
 )
 
 // An Outcome is the fate of Work whose owner has lost the necessary rights.
@@ -84,6 +86,8 @@ const (
 	OutcomeEnds   Outcome = "ends"   // the work is deleted or revoked
 	OutcomePauses Outcome = "pauses" // the settings are kept, but nothing runs until somebody takes over
 	OutcomeStays  Outcome = "stays"  // the work passes to the project, and continues
+
+	OutcomeChanges Outcome = "changes" // a password that the owner knows is replaced
 )
 
 // A WorkRule describes a WorkKind. In the texts, %[1]s is the Name of the Work.
@@ -106,16 +110,18 @@ var WorkRules = map[WorkKind]WorkRule{
 	WorkRepository:       {"deploys from the repository of %s", OutcomePauses, "take them over with 'ltc apply --git URL --project %s'"},
 	WorkAppUpdates:       {"automatic updates of %s", OutcomePauses, "take them over with 'ltc update %s --follow'"},
 	WorkProjectUpdates:   {"automatic updates of the project %s", OutcomePauses, "take them over with 'ltc update --project %s --follow'"},
+	WorkInvitation:       {"the invitation of %s", OutcomeEnds, "replace it with 'ltc user invite %s'"},
+	WorkForkPassword:     {"the password of the fork %s", OutcomeChanges, "replace it with 'ltc fork update %s --new-password'"},
 }
 
 // Work is a stored record that acts later with the rights of its Owner.
 type Work struct {
 	Kind    WorkKind  `json:"kind"`              // such as ssh-key, log-drain or schedule
-	Name    string    `json:"name"`              // unique within Kind
+	Name    string    `json:"name"`              // unique within Kind and Owner
 	Project string    `json:"project,omitempty"` // empty if the work belongs to no project
 	Owner   Owner     `json:"owner,omitzero"`    // the user who set the work up
 	Since   time.Time `json:"since,omitzero"`    // when the work was set up; zero if unknown
-	Outcome Outcome   `json:"outcome"`           // whether the work ends, pauses or stays without the owner's rights
+	Outcome Outcome   `json:"outcome"`           // whether the work ends, pauses, stays or changes without the owner's rights
 
 	NeedsAdmin bool `json:"needs_admin,omitempty"` // the work needs admin rights, for example to connect to any address
 }

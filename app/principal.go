@@ -34,7 +34,7 @@ type Principal struct {
 	Role     Role     // a deploy is always an editor
 	Projects []string // the only projects that an editor or viewer has access to; empty: all
 
-	// CredentialsSince is when the user's password, token or rights last changed, or zero for the admin token.
+	// CredentialsSince is when the user's password, token or rights last changed. It's zero for the cluster's first admin token.
 	CredentialsSince time.Time
 
 	ExpiresAt time.Time `json:",omitzero"` // of a NamedToken; zero: never
@@ -164,8 +164,34 @@ func (who Principal) HasProject(name string) bool {
 		return true
 	}
 
-	parent := who.Forks.Parent(name)
-	return parent != "" && who.Deploy == nil && who.CanView() && slices.Contains(who.Projects, parent)
+	f := who.Forks.fork(name)
+	if f == nil || who.Deploy != nil || !who.CanView() {
+		return false
+	}
+	hasPreview := f.Purpose == ForkPreview && slices.Contains(who.Projects, PreviewsOf(f.Parent)) && !who.awaitsFork(name)
+	return hasPreview || slices.Contains(who.Projects, f.Parent)
+}
+
+const previewsPrefix = "previews of "
+
+// PreviewsOf returns the entry of Principal.Projects that gives access to a project's previews, but not to the project. No project
+// has such a name, so code that doesn't know these entries grants nothing for them.
+func PreviewsOf(project string) string { return previewsPrefix + project }
+
+// ProjectOfEntry returns the project that an entry of Principal.Projects is about. It undoes PreviewsOf.
+func ProjectOfEntry(entry string) string { return strings.TrimPrefix(entry, previewsPrefix) }
+
+// ForPreviews returns the principal for a request that only lists, creates, watches or removes previews. name is their parent, or one of
+// them. If who has those previews, the result has the parent instead. Otherwise it is who.
+func (who Principal) ForPreviews(name string) Principal {
+	parent := name
+	if f := who.Forks.fork(name); f != nil && f.Purpose == ForkPreview {
+		parent = f.Parent
+	}
+	if slices.Contains(who.Projects, PreviewsOf(parent)) {
+		who.Projects = []string{parent}
+	}
+	return who
 }
 
 func (who Principal) awaitsFork(name string) bool {
@@ -196,14 +222,40 @@ func (who Principal) HasRepo(name string) bool {
 	return who.HasAllProjects() || (isInProject && who.HasProject(project))
 }
 
-// MayPull reports whether who can run, and build on, the images of a repository in the cluster's registry.
-func (who Principal) MayPull(name string) bool {
-	isCommon := !strings.Contains(name, "/") && !IsFilesRepo(name)
-	isParents := who.CanView() && slices.ContainsFunc(who.Projects, func(p string) bool {
+// ImageOwners returns the sorted projects whose deploys have built images in a repository of the cluster's registry. Such an image may
+// have the project's source, uncommitted files and variables. What a user has pushed or built under a name of their choice has no owner.
+type ImageOwners func(repo string) (projects []string)
+
+// IsCommonRepo reports whether the name of a repository in the cluster's registry is outside of all projects.
+func IsCommonRepo(name string) bool { return !strings.Contains(name, "/") && !IsFilesRepo(name) }
+
+// MayPull reports whether who can run, and build on, the images of a repository in the cluster's registry. If owners is nil, that
+// is only so for who's own repositories.
+func (who Principal) MayPull(name string, owners ImageOwners) bool {
+	if who.HasRepo(name) || owners == nil || !who.CanView() {
+		return who.HasRepo(name)
+	}
+
+	isParents := slices.ContainsFunc(who.Projects, func(p string) bool {
 		parent := who.Forks.Parent(p)
 		return parent != "" && ProjectPrincipal(parent).HasRepo(name)
 	})
-	return who.HasRepo(name) || isParents || (isCommon && who.DeployRights().CommonImages)
+	isCommon := IsCommonRepo(name) && who.DeployRights().CommonImages
+	isForeign := func(owner string) bool {
+		hasSecrets := slices.ContainsFunc(who.Projects, func(p string) bool { return who.Forks.fork(p).SecretsFrom() == owner })
+		return !hasSecrets && !who.HasProject(owner)
+	}
+	return (isParents || isCommon) && !slices.ContainsFunc(owners(name), isForeign)
+}
+
+// ImageRefusal returns the ErrForbidden for an image of the cluster that who may not use in a project.
+func (who Principal) ImageRefusal(image, project string) error {
+	if f := who.Forks.fork(project); f != nil && f.Source.Empty {
+		return Forbidden("%s can't use the image %.200s: a preview without data gets nothing that a deploy has built, and nothing that its "+
+			"user can't use: let the branch build it, or have an editor of %s push it as %s%[3]s/NAME", who.Name, image, f.Parent, ClusterImagePrefix)
+	}
+	return Forbidden("%s can't use the image %.200s: of the cluster's images, only those named %s%s/NAME belong to the project",
+		who.Name, image, ClusterImagePrefix, project)
 }
 
 // CheckSession returns an ErrForbidden if who may not run code in the container of a task, either in a session or as
@@ -234,6 +286,8 @@ func (who Principal) ProjectsText() string {
 		return "the project " + who.Deploy.Project + " in this deploy"
 	case slices.ContainsFunc(who.Projects, func(name string) bool { return who.awaitsFork(name) && !who.HasProject(name) }):
 		return strings.Join(who.Projects, ", ") + ", and has to wait until the fork is ready"
+	case len(who.Projects) > 0 && strings.HasPrefix(who.Projects[0], previewsPrefix):
+		return "the " + strings.Join(who.Projects, ", ")
 	case len(who.Projects) == 1:
 		return "the project " + who.Projects[0]
 	}

@@ -209,6 +209,8 @@ func (e quotaError) Unwrap() error { return ErrQuota }
 // scheduler's own actions never increase the usage. The extra instances of a rollout or a drain don't count; see
 // Headrooms for their limit.
 type QuotaCounter struct {
+	ForksApart bool // a fork's usage is listed under its own name, and not added to its parent's
+
 	ClusterSettings VolumeSettings // for the sizes of volumes
 
 	projects map[string]Project
@@ -312,6 +314,9 @@ func (c *QuotaCounter) demand(spec *App, n int) QuotaUsage {
 // quotaOwner returns the project for which something with a unique name counts.
 func (c *QuotaCounter) quotaOwner(name string) string {
 	project := ProjectOf(name)
+	if c.ForksApart {
+		return project
+	}
 	return cmp.Or(c.projects[project].QuotaOwner(), project)
 }
 

@@ -157,3 +157,6 @@ func (a *App) ComposeImage() string {
 	}
 	return a.Image
 }
+
+// IsOfOtherProject reports whether the project only has t because its user has built an image with that name in another project.
+func (t ImageTag) IsOfOtherProject() bool { return !t.Built && t.Image != t.Name }

@@ -29,7 +29,7 @@ func CheckRouteLimits(who Principal, before, after App, others []App) error {
 		return nil
 	}
 
-	project := ProjectOf(after.Name)
+	project := who.Forks.LimitGroup(ProjectOf(after.Name))
 	countBefore, sizeBefore := routeLoad(before)
 	count, size := routeLoad(after)
 	moreRoutes, moreBytes := count > countBefore, size > sizeBefore

@@ -265,12 +265,8 @@ func (a App) protectionNotes() (notes []string) {
 func (a App) BypassWarnings() (warnings []string) {
 	all := slices.DeleteFunc(protectionsOf(a.Routes...), protection.isImplied)
 	for _, r := range a.PortRoutes {
-		first := a.portOf(Route{Port: r.Port})
-		i := slices.IndexFunc(all, func(p protection) bool {
-			port := a.portOf(p.route)
-			return port == 0 || first == 0 || (first <= port && port < first+r.Size())
-		})
-		if i < 0 || r.Protocol != TCP || r.Address.IsLoopback() {
+		i := slices.IndexFunc(all, func(p protection) bool { return a.bypasses(r, p) })
+		if i < 0 {
 			continue
 		}
 
@@ -292,6 +288,20 @@ func (a App) BypassWarnings() (warnings []string) {
 		}
 	}
 	return warnings
+}
+
+// HasBypass reports whether a published port of a gets clients around the password or the allow list of a route.
+func (a App) HasBypass() bool {
+	return slices.ContainsFunc(protectionsOf(a.Routes...), func(p protection) bool {
+		return !p.isImplied() && slices.ContainsFunc(a.PortRoutes, func(r PortRoute) bool { return a.bypasses(r, p) })
+	})
+}
+
+// bypasses reports whether other machines can use r to reach the port that p protects.
+func (a App) bypasses(r PortRoute, p protection) bool {
+	first, port := a.portOf(Route{Port: r.Port}), a.portOf(p.route)
+	mayBeSame := port == 0 || first == 0 || (first <= port && port < first+r.Size())
+	return mayBeSame && r.Protocol == TCP && !r.Address.IsLoopback()
 }
 
 // OpenRouteWarnings names the routes of a that before lacks, and that serve a protected site without any protection. It leaves

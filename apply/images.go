@@ -105,7 +105,7 @@ func (e *Engine) knownTags(ctx context.Context, specs []manifest.Spec) (map[api.
 			return nil, fmt.Errorf("look up the images: %w", err)
 		}
 		for _, t := range found {
-			if key := (api.TagName{Project: project, Name: t.Name}); t.Built || t.Image == t.Name || !builds[key] {
+			if key := (api.TagName{Project: project, Name: t.Name}); !t.IsOfOtherProject() || !builds[key] {
 				tags[key] = t
 			}
 		}

@@ -152,6 +152,9 @@ func (e *Engine) preStart(ctx context.Context, service app.App) error {
 			var tags map[api.TagName]app.ImageTag
 			a.Origin.Image = ""
 			tags, err = e.knownTags(ctx, []manifest.Spec{{App: a}})
+
+			// An editor may have chosen the hook, so it doesn't get what this user has built in other projects.
+			maps.DeleteFunc(tags, func(_ api.TagName, t app.ImageTag) bool { return t.IsOfOtherProject() })
 			a = withImage(a, app.App{}, tags)
 		}
 		if err == nil {

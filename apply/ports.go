@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -75,7 +76,7 @@ func (d *Deployment) fitPorts(a *app.App, have app.App, state State) {
 			}
 		case r.PerInstance:
 			// The file names no port that it could miss, and the service has a URL.
-			err := state.refusal(a.Name, app.PermissionPorts, "ports of the routers")
+			err := cmp.Or(state.refusal(a.Name, app.PermissionPorts, "ports of the routers"), d.reasonToStayClosed(r, have))
 			isFork := state.project(app.ProjectOf(a.Name)).Fork != nil // no permission would help
 			if err != nil && r.ExternalPort == 0 && !slices.Contains(have.PortRoutes, r) && !isFork {
 				note("port %d is not published, because %v", r.Port, err)
@@ -105,6 +106,23 @@ func (d *Deployment) fitPorts(a *app.App, have app.App, state State) {
 		routes = append(routes, parts...)
 	}
 	a.PortRoutes = routes
+}
+
+// reasonToStayClosed returns why a deploy doesn't begin to publish a port that the app has already, or nil. have is the app so far.
+func (d *Deployment) reasonToStayClosed(r app.PortRoute, have app.App) error {
+	isPublished := slices.ContainsFunc(have.PortRoutes, func(o app.PortRoute) bool { return o.Port == r.Port && o.Protocol == r.Protocol })
+	if isPublished || !slices.Contains(have.Ports, r.Port) {
+		return nil
+	}
+
+	have.PortRoutes = []app.PortRoute{r}
+	switch {
+	case d.files.source.again != nil:
+		return errors.New("the last deploy left it closed, and a change of variables doesn't open it: deploy the files again")
+	case have.HasBypass():
+		return errors.New("that would bypass the password or the allow list of its route: name a port of the routers to publish it anyway")
+	}
+	return nil
 }
 
 // passthroughRefusal returns why a service can't have a port of the HTTP router to itself, or nil.

@@ -48,7 +48,7 @@ func TestFitPorts(t *testing.T) {
 		{name: "tunnel", file: "49152-65535/udp", want: "[49152-51819:49152-51819/udp 51821-65535:51821-65535/udp]", note: "51820"},
 	} {
 		a := service("web.shop", c.file)
-		d := &Deployment{}
+		d := &Deployment{files: &Files{}}
 		d.fitPorts(&a, service("web.shop", c.had), State{
 			RouterPorts: []int{80, 443}, ReservedPorts: map[int]string{7443: "the API"}, NeedsPermissions: c.editor,
 			Projects: []app.Project{{Name: "shop", Allowed: []app.Permission{c.allowed}}},
@@ -64,6 +64,37 @@ func TestFitPorts(t *testing.T) {
 		}
 		if err := a.WithDefaults().Validate(); err != nil {
 			t.Errorf("%s: %v", c.name, err)
+		}
+	}
+}
+
+func TestClosedPortStaysClosed(t *testing.T) {
+	published, err := app.ParsePortRoute(app.TCP, "auto:80,per-instance")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	password := []app.Route{{Host: "web-shop", Options: &app.RouteOptions{BasicAuth: []string{"ann:hash"}}}}
+	for name, c := range map[string]struct {
+		had           app.Routing
+		onlyVariables bool
+		note          string
+	}{
+		"a deploy opens it":              {},
+		"a change of variables doesn't":  {onlyVariables: true, note: "the last deploy left it closed"},
+		"nor a deploy beside a password": {had: app.Routing{Routes: password}, note: "would bypass the password"},
+		"an open port stays open":        {had: app.Routing{Routes: password, PortRoutes: []app.PortRoute{published}}, onlyVariables: true},
+	} {
+		spec := app.Spec{Compose: true, Image: "x", Ports: []int{80}}
+		a := app.App{Name: "web.shop", Spec: spec, Routing: app.Routing{PortRoutes: []app.PortRoute{published}}}
+		d := &Deployment{files: &Files{}}
+		if c.onlyVariables {
+			d.files.source.again = &storedLoad{}
+		}
+
+		d.fitPorts(&a, app.App{Name: "web.shop", Spec: spec, Routing: c.had}, State{})
+		if isOpen := len(a.PortRoutes) > 0; isOpen != (c.note == "") || !strings.Contains(strings.Join(d.Notes, "\n"), c.note) {
+			t.Errorf("%s: got %v with the notes %q", name, a.PortRoutes, d.Notes)
 		}
 	}
 }

@@ -35,7 +35,7 @@ func (plan rehearsedPlan) inFork(p app.Project, state State, vars app.ProjectVar
 	live := liveApps(state.Apps)
 	users := map[string][]string{}
 	for _, s := range plan.secrets {
-		if app.ProjectOf(s.name) == plan.project {
+		if app.ProjectOf(s.name) == plan.project && !fork.HasReplaced(p, s.name) {
 			s = values.secret(s)
 			d.secrets = append(d.secrets, s)
 			users[s.name] = slices.DeleteFunc(slices.Collect(maps.Keys(live)), func(name string) bool {

@@ -26,12 +26,16 @@ func (e *Engine) compareSecrets(ctx context.Context, f *Files, steps []Step, sta
 			continue
 		}
 
+		p := state.project(app.ProjectOf(s.Name))
+		if fork.HasReplaced(p, s.Name) {
+			continue
+		}
+
 		content, err := readSecretOf(s)
 		if err != nil {
 			return nil, err
 		}
-
-		if p := state.project(app.ProjectOf(s.Name)); p.Fork != nil {
+		if p.Fork != nil {
 			content = []byte(fork.OwnHosts(p, string(content)))
 		}
 

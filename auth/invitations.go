@@ -14,23 +14,25 @@ const InvitationLife = 7 * 24 * time.Hour
 var ErrBadInvitation = app.Unauthorized("this invitation was already used, has expired, or was replaced: ask an admin for a new one")
 
 // Invite creates a user who has neither a token nor a password until they accept the invitation, whose secret it returns.
-func (u *Users) Invite(name string, role app.Role, projects []string) (User, Secret, error) {
+// by is the admin who gets that secret.
+func (u *Users) Invite(by app.Owner, name string, role app.Role, projects []string) (User, Secret, error) {
 	secret := newSecret()
-	user, err := u.add(name, role, projects, func(a *account) { a.invite(secret) })
+	user, err := u.add(name, role, projects, func(a *account) { a.invite(by, secret) })
 	return user, Secret(secret), err
 }
 
 // InviteAgain replaces the invitation of an existing user. Their password and token work until it is accepted.
-func (u *Users) InviteAgain(name string) (User, Secret, error) {
+func (u *Users) InviteAgain(by app.Owner, name string) (User, Secret, error) {
 	secret := newSecret()
 	user, err := u.updateOne(name, func(a *account) error {
-		a.invite(secret)
+		a.invite(by, secret)
 		return nil
 	})
 	return user, Secret(secret), err
 }
 
-func (a *account) invite(secret string) {
+func (a *account) invite(by app.Owner, secret string) {
+	a.InvitedBy = by
 	a.Invitation = digest(secret)
 	a.InvitedUntil = time.Now().UTC().Add(InvitationLife)
 }
@@ -38,6 +40,26 @@ func (a *account) invite(secret string) {
 func (a *account) endInvitation() {
 	a.Invitation = nil
 	a.InvitedUntil = time.Time{}
+	a.InvitedBy = app.Owner{}
+}
+
+// Invitations returns the invitations that still work. Whoever has made one can also accept it.
+func (u *Users) Invitations() (all []app.Work) {
+	for name, a := range u.accounts.Each {
+		if time.Now().Before(a.InvitedUntil) {
+			all = append(all, app.Work{Kind: app.WorkInvitation, Name: name, Owner: a.InvitedBy, NeedsAdmin: true})
+		}
+	}
+	return all
+}
+
+// EndInvitation ends a user's invitation, if there is one. The error is ErrNotFound if there is no such user.
+func (u *Users) EndInvitation(name string) error {
+	_, err := u.updateOne(name, func(a *account) error {
+		a.endInvitation()
+		return nil
+	})
+	return err
 }
 
 func (a account) isInvitedBy(code string) bool {
@@ -62,7 +84,7 @@ func (u *Users) Invited(code string) (found User, err error) {
 func (u *Users) Accept(code string, password Secret) (User, Secret, error) {
 	user, err := u.Invited(code)
 	if err == nil {
-		err = validPassword(password)
+		err = validPassword(user.Name, password)
 	}
 	if err != nil {
 		return User{}, "", err

@@ -70,7 +70,10 @@ func validToken(user app.Principal, t app.NamedToken) error {
 		return app.Invalid("the token would have expired already: choose a lifetime of more than 0")
 	}
 
-	for _, project := range t.Projects {
+	var projects []string
+	for _, entry := range t.Projects {
+		project := app.ProjectOfEntry(entry)
+		projects = append(projects, project)
 		if project == "*" {
 			return app.Invalid("a token has all of its user's projects by default: leave out the project")
 		}
@@ -78,7 +81,7 @@ func validToken(user app.Principal, t app.NamedToken) error {
 			return app.Forbidden("%s has no access to the project %.100s, only to %s", user.Name, project, user.ProjectsText())
 		}
 	}
-	return validRights(app.RoleViewer, t.Projects)
+	return validRights(app.RoleViewer, projects)
 }
 
 // Tokens returns the named tokens of all users, sorted by user and name.

@@ -29,6 +29,8 @@ const (
 	rowAppsCA = "apps-ca" // the same
 	rowAdmin  = "admin"   // the secret of the admin token
 	rowGossip = "gossip"  // a Keyring
+
+	rowAdminSince = "admin-since" // a time; missing until the admin token is replaced
 )
 
 // readTrust decodes a row of KindTrust. If there is none, the error is app.ErrNotFound.
@@ -87,6 +89,7 @@ func loadState(store table.Store) (st state, damaged, err error) {
 	}
 
 	st = state{Admin: string(admin), Gossip: ring, Cells: cells.All()}
+	_ = readTrust(store, rowAdminSince, &st.AdminSince) // without it, the admin token's sessions end once
 	st.Tokens = slices.SortedFunc(maps.Values(tokens.All()), func(a, b JoinToken) int {
 		return cmp.Or(a.Created.Compare(b.Created), cmp.Compare(a.ID, b.ID))
 	})
@@ -104,7 +107,9 @@ func loadState(store table.Store) (st state, damaged, err error) {
 // changes returns the writes that turn the rows of st into the rows of next.
 func (st *state) changes(next *state) (table.Batch, error) {
 	b := table.Batch{}
-	trust := func(st *state) map[string]any { return map[string]any{rowAdmin: st.Admin, rowGossip: st.Gossip} }
+	trust := func(st *state) map[string]any {
+		return map[string]any{rowAdmin: st.Admin, rowAdminSince: st.AdminSince, rowGossip: st.Gossip}
+	}
 	tokens := func(st *state) map[string]JoinToken {
 		byID := map[string]JoinToken{}
 		for _, t := range st.Tokens {

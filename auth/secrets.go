@@ -39,10 +39,11 @@ type Secrets struct {
 // state is the stored content of Secrets, which is copied for each change and never modified in place. The strings are
 // plain, as a Secret would be written masked.
 type state struct {
-	Admin  string
-	Gossip Keyring
-	Tokens []JoinToken           // oldest first
-	Cells  map[string]enrollment // by ID
+	Admin      string
+	AdminSince time.Time // when Admin was last replaced; zero: never
+	Gossip     Keyring
+	Tokens     []JoinToken           // oldest first
+	Cells      map[string]enrollment // by ID
 }
 
 // OpenSecrets returns the secrets in the store, creating any that are missing. A damaged admin token or keyring is an
@@ -73,6 +74,20 @@ func (s *Secrets) Damaged() error { return s.damaged }
 
 // Admin returns the secret of app.RoleAdmin.
 func (s *Secrets) Admin() Secret { return Secret(s.state.Load().Admin) }
+
+// AdminSince returns when ReplaceAdmin last succeeded, or zero if it never has.
+func (s *Secrets) AdminSince() time.Time { return s.state.Load().AdminSince }
+
+// ReplaceAdmin replaces the secret of app.RoleAdmin, and returns the new one.
+func (s *Secrets) ReplaceAdmin() (Secret, error) {
+	secret := newSecret()
+	return Secret(secret), s.update(func(st *state) error {
+		// Sessions end when this time changes, so it must advance even if the clock doesn't.
+		st.AdminSince = slices.MaxFunc([]time.Time{time.Now().UTC(), st.AdminSince.Add(time.Nanosecond)}, time.Time.Compare)
+		st.Admin = secret
+		return nil
+	})
+}
 
 // Role returns the role of a complete token or a bare secret. If the token is invalid, the error is app.ErrUnauthorized
 // and gives the reason. Secrets are compared in constant time.

@@ -62,7 +62,8 @@ type account struct {
 	Hash  []byte `json:"hash,omitempty"`  // the password's hash; nil if there is no password
 	Token []byte `json:"token,omitempty"` // SHA-256 of the token's secret
 
-	Invitation []byte `json:"invitation,omitempty"` // SHA-256 of the unused invitation's secret
+	Invitation []byte    `json:"invitation,omitempty"` // SHA-256 of the unused invitation's secret
+	InvitedBy  app.Owner `json:"invited_by,omitzero"`
 }
 
 // OpenUsers returns the users in the store.
@@ -119,7 +120,7 @@ func (a account) user() User {
 // Add creates a user with a token, and with a password unless that is empty.
 // The token can't be retrieved later.
 func (u *Users) Add(name string, role app.Role, projects []string, password Secret) (User, Secret, error) {
-	if err := validPassword(password); err != nil {
+	if err := validPassword(name, password); err != nil {
 		return User{}, "", err
 	}
 
@@ -177,7 +178,7 @@ func (u *Users) SetPassword(name string, password Secret) (User, error) {
 	if password == "" {
 		return User{}, app.Invalid("the password can't be empty")
 	}
-	if err := validPassword(password); err != nil {
+	if err := validPassword(name, password); err != nil {
 		return User{}, err
 	}
 	return u.updateOne(name, func(a *account) error {
@@ -347,9 +348,12 @@ func validRights(role app.Role, projects []string) error {
 }
 
 // validPassword accepts the empty password, which means none.
-func validPassword(password Secret) error {
+func validPassword(user string, password Secret) error {
 	if n := len([]rune(string(password))); (password != "" && n < minPassword) || len(password) > maxPassword {
 		return app.Invalid("a password needs %d to %d characters, this one has %d", minPassword, maxPassword, n)
+	}
+	if password != "" && isCommonPassword(string(password), user) {
+		return app.Invalid("this password is among the first that an attacker would try: use a few unrelated words, or a password manager")
 	}
 	return nil
 }

@@ -74,6 +74,8 @@ func (f *fakeImages) RemoveRegistry(_ context.Context, host string) error {
 	return nil
 }
 
+func (f *fakeImages) ImageOwners(string) []string { return nil }
+
 func (f *fakeImages) AllowedImages() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()

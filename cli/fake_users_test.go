@@ -103,7 +103,9 @@ func (u *fakeUsers) UserByToken(token string) (app.Principal, error) {
 	return app.Principal{Name: newest.Name, Role: app.Role(newest.Role), Projects: newest.Projects, CredentialsSince: time.Unix(1, 0)}, nil
 }
 
-func (u *fakeUsers) UserByName(string) (app.Principal, bool) { return app.Principal{}, false }
+func (u *fakeUsers) UserByName(name string) (app.Principal, bool) {
+	return app.Principal{}, name == app.AdminName
+}
 
 func (u *fakeUsers) DryRunRemoveUser(name string) (api.RemovedUser, error) {
 	return api.RemovedUser{Name: name}, nil

@@ -67,7 +67,7 @@ var applyOptions = []group{
 var nodeOptions = []group{
 	{title: "Common options", names: "detach sample join token-file token domain http https data-dir config"},
 	{title: "Installation", names: "dry-run firewall open nodes no-packages"},
-	{title: "Addresses", names: "advertise api dashboard-host peer ssh gossip layers network"},
+	{title: "Addresses", names: "advertise api api-allow dashboard-host peer ssh gossip layers network"},
 	{title: "Cell", names: "cell-id zone label memory-mb disk-mb cpus max-containers drain-on-stop drain-on-stop-timeout"},
 	{title: "Host access", names: "allow-path allow-host-network allow-privileged"},
 	{title: "Scheduling", names: "placement rebalance overcommit max-starts max-starts-per-cell"},

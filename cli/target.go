@@ -258,7 +258,7 @@ func verifyTarget(ctx context.Context, t *cmdutil.Target) (info api.Info, who ap
 
 	t.Domain = info.Domain
 	if project := cmp.Or(t.Project, app.DefaultProject); len(who.Projects) > 0 && !slices.Contains(who.Projects, project) {
-		t.SetProject(who.Projects[0]) // names of other projects lead nowhere
+		t.SetProject(app.ProjectOfEntry(who.Projects[0])) // names of other projects lead nowhere
 	}
 	return info, who, nil
 }

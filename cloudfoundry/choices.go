@@ -31,7 +31,7 @@ func (s *Server) rightsIn(project string, owner app.Owner) app.Principal {
 
 // checkImage returns an app.ErrForbidden for an image of the cluster that the caller may not use. The image may be empty.
 func (c *call) checkImage(image string) error {
-	if repo, own := app.ClusterRepo(image); image != "" && own && !c.caller().MayPull(repo) {
+	if repo, own := app.ClusterRepo(image); image != "" && own && !c.caller().HasRepo(repo) {
 		return app.Forbidden("%s can't use the image %.200s: of the cluster's images, only those named %sPROJECT/NAME belong to a project.",
 			c.who.Name, image, app.ClusterImagePrefix)
 	}

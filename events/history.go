@@ -1,10 +1,10 @@
 package events
 
 import (
-	"cmp"
 	"iter"
 	"slices"
 	"sort"
+	"strings"
 
 	"lattice/app"
 )
@@ -13,8 +13,9 @@ import (
 const bytesPerWeight = 256
 
 // A history holds the events that are kept. Each event has an owner: the user who caused the event, or else the
-// project, or else the cluster. An owner that reaches the per-owner limit loses its own events. Owners only displace
-// each other when the total limit is reached, and then the owner with the most events loses.
+// project, or else the cluster. Names that users can make don't count: a named token's events are its user's, and all
+// forks of a project are one owner. An owner that reaches the per-owner limit loses its own events. Owners only
+// displace each other when the total limit is reached, and then the owner with the most events loses.
 //
 // The evicted event is the oldest of the owner's most frequent kind. So a crash loop doesn't erase a failed rollout,
 // and users can't hide the removal of an app by logging in again and again.
@@ -50,11 +51,12 @@ type share struct {
 }
 
 func ownerOf(e *app.Event) owner {
-	name := cmp.Or(e.App, e.Task)
-	if e.Actor != "" || name == "" {
-		return owner{user: e.Actor}
+	project := e.Project()
+	isByUser := e.Actor != "" && !strings.Contains(e.Actor, " ")
+	if project == "" || isByUser {
+		return owner{user: app.UserOf(e.Actor)}
 	}
-	return owner{project: app.ProjectOf(name)}
+	return owner{project: app.LimitGroup(project, e.ForkOf)}
 }
 
 func weightOf(e *app.Event) int { return 1 + len(e.Message)/bytesPerWeight }

@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"lattice/app"
@@ -45,6 +46,8 @@ const (
 type Journal struct {
 	log  *slog.Logger
 	disk *diskLog // used by Run only
+
+	Forks atomic.Pointer[app.ForkIndex] // for app.Event.ForkOf; may be nil
 
 	mu      sync.Mutex // guards what follows
 	kept    history
@@ -90,6 +93,7 @@ func (j *Journal) Emit(e app.Event) {
 	}
 	e.At = e.At.UTC()
 	e.Message = truncate(e.Message)
+	e.ForkOf = j.Forks.Load().Parent(e.Project())
 	if e.App == "" {
 		e.Index = app.NoIndex
 	}

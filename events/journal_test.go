@@ -338,3 +338,32 @@ func TestSeveralSegments(t *testing.T) {
 		t.Errorf("got %q in %v, want 1 to 6 in one segment", got, files)
 	}
 }
+
+func TestNamesThatUsersMakeEraseNothing(t *testing.T) {
+	dir, limits := t.TempDir(), events.Limits{Events: 20, Total: 120}
+	j, stop := open(t, dir, limits)
+	forks := &app.ForkIndex{}
+	j.Forks.Store(forks)
+
+	for range 15 {
+		j.Emit(app.Event{Kind: "audit.request", Actor: "ann", Message: "keep"})
+		j.Emit(app.Event{Kind: "app.updated", App: "web.bank", Message: "keep"})
+		j.Emit(app.Event{Kind: "app.updated", App: "web.shop", Message: "keep"})
+	}
+	for i := range 200 {
+		fork := fmt.Sprint("fork", i)
+		forks.Update(app.Project{Name: fork, Fork: &app.Fork{Parent: "shop"}})
+		j.Emit(app.Event{Kind: "audit.request", Actor: fmt.Sprint("vic/token", i)})
+		j.Emit(app.Event{Kind: "audit.request", Actor: "build in " + fork})
+		j.Emit(app.Event{Kind: "instance.crashed", App: "web." + fork})
+	}
+
+	for _, when := range []string{"at once", "after a restart without the forks"} {
+		kept := slices.DeleteFunc(j.Tail(app.EventQuery{Limit: -1}), func(e app.Event) bool { return e.Message != "keep" })
+		if len(kept) != 45 {
+			t.Errorf("%s, %d of 45 events are left", when, len(kept))
+		}
+		stop()
+		j, stop = open(t, dir, limits)
+	}
+}

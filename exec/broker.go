@@ -137,6 +137,9 @@ func (b *Broker) Open(ctx, in context.Context, o sessions.Spec) (*Session, error
 
 	s.quiet = o.NoEvents || b.connectedRecently(o, time.Now())
 	b.emit(app.EventSessionOpened, s, o.Request.Summary())
+	if o.Request.IsDump() {
+		b.emit(app.EventAuditRead, s, "dumped the database "+o.Target.App)
+	}
 	return s, nil
 }
 

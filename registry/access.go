@@ -107,7 +107,7 @@ func (q request) byDigest() bool { return digest.Digest(q.target).Validate() == 
 
 // authorize returns an app.ErrUnauthorized unless the caller has access to the repository of q. Which images the caller
 // gets from a repository of another registry also depends on grants.
-func (c Caller) authorize(q request) error {
+func (c Caller) authorize(q request, owners app.ImageOwners) error {
 	switch {
 	case q.what == apiRoot:
 		return nil
@@ -122,7 +122,7 @@ func (c Caller) authorize(q request) error {
 	case !c.CanEdit() && !q.isRead():
 		return app.Unauthorized("%s has read-only access and can't push images", c.Name)
 	case c.Build != nil:
-		return c.authorizeBuild(q)
+		return c.authorizeBuild(q, owners)
 	case app.IsFilesRepo(q.repo):
 		return c.authorizeFiles(q)
 	case c.HasAllProjects(), q.what != repoList && !isCache(q.repo) && c.HasRepo(q.repo):
@@ -133,7 +133,7 @@ func (c Caller) authorize(q request) error {
 }
 
 // authorizeBuild lets a build push its own image, and pull any image that the build's user could run.
-func (c Caller) authorizeBuild(q request) error {
+func (c Caller) authorizeBuild(q request, owners app.ImageOwners) error {
 	switch {
 	case q.what == repoList:
 		return app.Unauthorized("builds can't list images")
@@ -141,7 +141,7 @@ func (c Caller) authorizeBuild(q request) error {
 		return app.Unauthorized("builds can't read or change the files of apps")
 	case !q.isPull() && !c.builds(q.repo): // there, buildpacks also delete their previous cache
 		return app.Unauthorized("this build can only push %s", c.Build.Image)
-	case !isCache(q.repo) && !c.MayPull(q.repo):
+	case !isCache(q.repo) && !c.MayPull(q.repo, owners):
 		return c.errOtherProject("this build")
 	}
 

@@ -53,7 +53,7 @@ func TestAuthorize(t *testing.T) {
 		method, path, _ := strings.Cut(line, " ")
 		q, ok := parseRequest(httptest.NewRequest(method, path, http.NoBody))
 		for name, who := range callers {
-			err := who.authorize(q)
+			err := who.authorize(q, func(string) []string { return nil })
 			if !ok || (err == nil) != slices.Contains(strings.Fields(allowed), name) || (err != nil && !errors.Is(err, app.ErrUnauthorized)) {
 				t.Errorf("%s by %s: got %v, %v", line, name, ok, err)
 			}

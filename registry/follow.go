@@ -69,7 +69,7 @@ func (r *Registry) poll(ctx context.Context, project, image string, ask func(con
 	defer cancel()
 
 	p := newPuller(ctx, app.JoinName("follow", project), app.PullCredentials{})
-	if x.host == "" && !p.MayPull(x.repo) {
+	if x.host == "" && !p.MayPull(x.repo, r.ImageOwners) {
 		return app.Forbidden("the image %s can't be followed: of the cluster's images, only those named %s%s/NAME belong to the project",
 			image, app.ClusterImagePrefix, project)
 	}

@@ -27,10 +27,7 @@ func (r *Registry) quotaOwner(project string) string {
 
 // loginLender returns the parent whose logins a fork may use, or "".
 func (r *Registry) loginLender(project string) string {
-	if f := r.cfg.Project(project).Fork; f != nil && !f.Source.Empty {
-		return f.Parent
-	}
-	return ""
+	return r.cfg.Project(project).Fork.SecretsFrom()
 }
 
 // Fork gives the new fork p its parent's tags, and its own grants for them and for the images of apps. An empty fork only gets the latter.

@@ -79,7 +79,7 @@ func (r *Registry) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 
 // authorize is Caller.authorize, and also keeps builds to the images that may run, and viewers from what builds have made.
 func (r *Registry) authorize(who Caller, q request) error {
-	if err := who.authorize(q); err != nil {
+	if err := who.authorize(q, r.ImageOwners); err != nil {
 		return err
 	}
 

@@ -42,9 +42,8 @@ func (r *Registry) Pull(ctx context.Context, project, image string, o PullOption
 	switch {
 	case t.Digest != "":
 		err = r.grantImage(ctx, x, t.Digest, p, false)
-	case x.host == "" && !p.MayPull(x.repo):
-		err = app.Forbidden("the image %s can't be used: of the cluster's images, only those named %s%s/NAME belong to the project",
-			image, app.ClusterImagePrefix, project)
+	case x.host == "" && !p.MayPull(x.repo, r.ImageOwners):
+		err = p.ImageRefusal(image, project)
 	case x.host == "" || o.OrCached:
 		t.Digest, err = r.Resolve(ctx, image, owner, as)
 	default:

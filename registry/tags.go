@@ -40,10 +40,10 @@ func (t projectTag) isBuilt() bool    { return !isCache(t.Repo) }
 // isFor reports whether a user gets the tag. An admin doesn't get images that others have built: under a name such as
 // postgres, such an image would run with all the access to the machine that the admin gives to the real image. Whoever has built an
 // image that a fork runs, its editors get the tag, so that they can deploy the same files again. inUse is Config.InUse.
-func (t projectTag) isFor(who app.Principal, user string, inUse func() map[string][]string) bool {
+func (t projectTag) isFor(who app.Principal, user string, inUse func() map[string][]string, owners app.ImageOwners) bool {
 	hasAccess := who.HasRepo(t.Repo)
 	if t.Inherited && t.isBuilt() && !hasAccess {
-		hasAccess = who.MayPull(t.Repo) || anyInProject(inUse()[t.imageKey()], t.Project)
+		hasAccess = who.MayPull(t.Repo, owners) || anyInProject(inUse()[t.imageKey()], t.Project)
 	}
 	return !t.isBuilt() || (hasAccess && ((!who.IsAdmin() && (!who.DeployRights().OfAdmin || t.By == user)) || !t.Restricted))
 }
@@ -153,7 +153,7 @@ func (r *Registry) visibleTags(ctx context.Context, project string) map[string]p
 		have, has := found[t.Name]
 		lent := t.isOwnBuildOf(who) && who.HasProject(t.Project) && !r.isFork(t.Project)
 		isNewest := !has || (have.Project != project && t.At.After(have.At))
-		if (t.Project == project || (lent && isNewest)) && t.isFor(who, user, inUse) {
+		if (t.Project == project || (lent && isNewest)) && t.isFor(who, user, inUse, r.ImageOwners) {
 			found[t.Name] = t
 		}
 	}
@@ -177,7 +177,8 @@ func (r *Registry) Tags(ctx context.Context, project string, names ...string) ([
 
 		t, ok := visible[x.String()]
 		isHidden := ok && t.Project == project && r.isOutsideFork(project, x.repo)
-		if x.host == "" && !isHidden && app.PrincipalFromContext(ctx).MayPull(x.repo) && !isCache(x.repo) && !app.IsFilesRepo(x.repo) {
+		isInCluster := x.host == "" && !isCache(x.repo) && !app.IsFilesRepo(x.repo)
+		if isInCluster && !isHidden && app.PrincipalFromContext(ctx).MayPull(x.repo, r.ImageOwners) {
 			r.restoreImage(ctx, x.repo, x.reference())
 			if dgst := cmp.Or(x.digest, r.localDigest(ctx, x)); dgst != "" && r.hasManifest(ctx, x.repo, dgst) {
 				tags = append(tags, app.ImageTag{Name: name, Image: name, Digest: dgst, Built: ok && t.Project == project && t.Digest == dgst})

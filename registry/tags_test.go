@@ -325,3 +325,40 @@ func TestDeployFollowsWhatItMayPull(t *testing.T) {
 		}
 	}
 }
+
+func TestBuildsBelongToTheirProjects(t *testing.T) {
+	b := newBrain(t, t.TempDir())
+	admin := asAdmin(t)
+	b.build(admin, t, "bank-web", "bank", "bank-web")
+	b.build(admin, t, "shop-web", "shop", "shop-web")
+	b.build(admin, t, "shop/web", "shop", "web")
+	b.build(admin, t, "base", "bank", "cluster/base")
+	b.build(admin, t, "base", "bank", "second-name")
+	for _, pushed := range []string{"bank-tools", "shop/box"} {
+		(&testRegistry{host: b.host}).release(t, pushed)
+	}
+
+	forks := &app.ForkIndex{}
+	forks.Update(app.Project{Name: "staging", Fork: &app.Fork{Parent: "shop"}})
+	forks.Update(app.Project{Name: "preview", Fork: &app.Fork{Parent: "shop", Source: app.ForkSource{Empty: true}}})
+	user := app.AdminToken()
+	user.Forks = forks
+
+	for project, want := range map[string]string{
+		"bank":    "bank-tools bank-web base",
+		"shop":    "bank-tools base shop-web shop/box shop/web",
+		"staging": "bank-tools base shop-web shop/box shop/web",
+		"preview": "bank-tools base shop/box",
+	} {
+		commit, err := user.ForDeploy(app.Deploy{Project: project, Trigger: app.TriggerGit})
+		var got []string
+		for _, repo := range strings.Fields("bank-tools bank-web base shop-web shop/box shop/web") {
+			if b.tag(app.WithPrincipal(t.Context(), commit), t, project, "cluster/"+repo) != "" {
+				got = append(got, repo)
+			}
+		}
+		if strings.Join(got, " ") != want || err != nil {
+			t.Errorf("a commit in %s gets %q, want %q: %v", project, got, want, err)
+		}
+	}
+}

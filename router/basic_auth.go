@@ -77,6 +77,29 @@ func newBasicAuth(lines []string) *basicAuth {
 // result is a function that checks the password and returns nil on success. That function can take long, and doesn't
 // use req or info.
 func (req *Request) PasswordCheck(info RequestInfo) func() *ErrorResponse {
+	checkFork, checkRoutes := req.checkForkLogin(info), req.checkRoutePasswords(info)
+	if checkRoutes == nil {
+		return checkFork
+	}
+
+	cookie := req.forkCookie
+	return func() *ErrorResponse {
+		if checkFork != nil {
+			if errResp := checkFork(); errResp != nil {
+				return errResp
+			}
+		}
+
+		errResp := checkRoutes()
+		if errResp != nil && cookie != "" { // the next request has the route's password in place of the fork's
+			errResp.headers = append(errResp.headers, [2]string{"Set-Cookie", cookie})
+		}
+		return errResp
+	}
+}
+
+// checkRoutePasswords is PasswordCheck for the passwords in the options of routes.
+func (req *Request) checkRoutePasswords(info RequestInfo) func() *ErrorResponse {
 	if req.guards == nil && (req.Policy == nil || req.Policy.basicAuth == nil) {
 		return nil
 	}
@@ -105,8 +128,7 @@ func (req *Request) PasswordCheck(info RequestInfo) func() *ErrorResponse {
 		for _, route := range routes {
 			switch valid, checked := route.Policy.basicAuth.authenticate(name, password, route.budget, slots); {
 			case !checked:
-				const message = "too many logins at the same time, try again later"
-				return &ErrorResponse{Status: http.StatusServiceUnavailable, Cause: "auth_busy", Message: message}
+				return tooManyLogins()
 			case !valid:
 				return unauthorized(host)
 			}
@@ -196,10 +218,15 @@ func matchesHash(hash, password string) bool {
 	return false
 }
 
-func unauthorized(host string) *ErrorResponse {
-	realm := `Basic realm="` + strings.NewReplacer(`"`, "", `\`, "").Replace(host) + `", charset="UTF-8"`
+func tooManyLogins() *ErrorResponse {
+	const message = "too many logins at the same time, try again later"
+	return &ErrorResponse{Status: http.StatusServiceUnavailable, Cause: "auth_busy", Message: message}
+}
+
+func unauthorized(realm string) *ErrorResponse {
+	challenge := `Basic realm="` + strings.NewReplacer(`"`, "", `\`, "").Replace(realm) + `", charset="UTF-8"`
 	return &ErrorResponse{Status: http.StatusUnauthorized, Cause: "unauthorized",
-		Message: "a user name and password are required", headers: [][2]string{{"Www-Authenticate", realm}}}
+		Message: "a user name and password are required", headers: [][2]string{{"Www-Authenticate", challenge}}}
 }
 
 // parseBasicAuth parses an Authorization header.

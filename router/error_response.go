@@ -8,7 +8,7 @@ import (
 // An ErrorResponse is a response of the router itself.
 type ErrorResponse struct {
 	Status  int
-	Cause   string // the value of X-Cf-RouterError; empty in the answer for a sleep path, which isn't an error
+	Cause   string // the value of X-Cf-RouterError; empty if the response isn't an error, as for a sleep path
 	Message string // explains the error to the user
 
 	Awaited bool // an instance is starting, so the request can wait; see Request.Hold

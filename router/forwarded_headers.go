@@ -26,8 +26,8 @@ func (r *Router) Peer(conn *net.TCPConn) net.Addr {
 // IsContainer reports whether an address is in the private network.
 func (r *Router) IsContainer(a netip.Addr) bool { return r.sources.Load().Range.Contains(a) }
 
-// IsTrustedProxy reports whether a is the address of a trusted proxy. X-Forwarded-For, -Host, -Proto and Forwarded are
-// only forwarded from trusted proxies. A network such as 10.0.0.0/8 that happens to include the private network doesn't
+// IsTrustedProxy reports whether a is the address of a trusted proxy. Headers such as X-Forwarded-For are
+// only accepted from trusted proxies. A network such as 10.0.0.0/8 that happens to include the private network doesn't
 // make the containers of all projects trusted.
 func (r *Router) IsTrustedProxy(a netip.Addr) bool {
 	for _, n := range r.TrustedProxies {

@@ -62,8 +62,8 @@ func TestHeadersToTheApp(t *testing.T) {
 	}
 
 	get(t, client, "http://web.lab/", "X-Request-Id", "mine", "X-Request-Start", "1")
-	if req = <-got; req.Header.Get("X-Request-Id") != "mine" || req.Header.Get("X-Request-Start") != "1" {
-		t.Errorf("a request's own id and start were replaced: %v", req.Header)
+	if req = <-got; req.Header.Get("X-Request-Id") != "mine" || req.Header.Get("X-Request-Start") == "1" {
+		t.Errorf("want the request's own ID and the router's start: %v", req.Header)
 	}
 }
 

@@ -16,9 +16,9 @@ type projectBudget struct {
 	held             heldRequests
 }
 
-// budgetOf returns the budget of an app's project. A budget lives as long as a route refers to it. r.mu must be held.
-func (r *Router) budgetOf(appName string) *projectBudget {
-	project := app.ProjectOf(appName)
+// budgetOf returns the budget of a route's project. A budget lives as long as a route refers to it. r.mu must be held.
+func (r *Router) budgetOf(route *Route) *projectBudget {
+	project := app.LimitGroup(app.ProjectOf(route.Apps[0]), route.forkOf)
 	b := r.budgets[project].Value()
 	if b == nil {
 		b = &projectBudget{passwordTurn: make(turnstile, 1)}

@@ -27,6 +27,8 @@ type Request struct {
 	IsHTTPS   bool        // the client uses HTTPS; only set if there is a policy
 	upstreams []*Upstream // instances the request may go to; never empty
 
+	forkCookie string // the Set-Cookie header if this request logs in to a fork; only to be sent once the password is checked
+
 	Status   int  // of the response
 	Complete bool // the response was sent completely
 }
@@ -63,6 +65,11 @@ func (req *Request) FindRoute(target Target) *ErrorResponse {
 
 func (req *Request) findRouteIn(t *Table) *ErrorResponse {
 	route := t.Lookup(req.target.Host, req.target.Path)
+
+	// An app that had the dashboard's host before the dashboard did keeps it, and 'ltc doctor' names the app.
+	if hasExactRoute := route != nil && route.Host[0] != '*'; !hasExactRoute && req.Router.IsDashboardHost(req.target.Host) {
+		return req.Router.dashboardRedirect()
+	}
 	if route == nil {
 		port := req.Router.Ports.HTTP
 		if req.target.HTTPS {
@@ -161,4 +168,17 @@ func IsIdempotent(method string) bool {
 		return true
 	}
 	return false
+}
+
+// EachAddedHeader calls f with the headers that the router adds to an instance's response, apart from the route's header rules.
+func (req *Request) EachAddedHeader(f func(name, value string)) {
+	if cookie := req.stickyCookie(); cookie != "" {
+		f("Set-Cookie", cookie)
+	}
+	if req.forkCookie != "" {
+		f("Set-Cookie", req.forkCookie)
+	}
+	if req.Policy != nil && req.Policy.forkLogin != nil { // a shared cache can't tell that a cookie protects the response
+		f("Cache-Control", "private")
+	}
 }

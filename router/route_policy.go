@@ -1,6 +1,7 @@
 package router
 
 import (
+	"cmp"
 	"net/netip"
 	"reflect"
 	"strings"
@@ -24,8 +25,9 @@ type Policy struct {
 	rateLimit       *rateLimit // nil: no limit
 	clientRateLimit *rateLimit // nil: no limit
 	basicAuth       *basicAuth // nil: no login required
+	forkLogin       *forkLogin // nil: the route isn't in a fork with a password
 	redirectHTTPS   bool
-	hasAccessRules  bool        // at least one of the above is set, apart from basicAuth
+	hasAccessRules  bool        // at least one of the above is set, apart from the logins
 	errorPages      *ErrorPages // defaults to the router's pages
 	RequestHeaders  *HeaderRules
 	ResponseHeaders *HeaderRules
@@ -47,15 +49,16 @@ const (
 	hashClientIP
 )
 
-// newPolicy returns the policy for o, or nil if o is nil. The options should have been validated by app.Validate;
-// invalid options result in the strictest policy.
-func newPolicy(o *app.RouteOptions) *Policy {
-	if o == nil {
+// newPolicy returns the policy for o and a fork's login, or nil if both are nil. The options should have been validated by
+// app.Validate; invalid options result in the strictest policy.
+func newPolicy(o *app.RouteOptions, login *forkLogin) *Policy {
+	if o == nil && login == nil {
 		return nil
 	}
 
+	o = cmp.Or(o, &app.RouteOptions{})
 	p := &Policy{
-		options: o, stickyCookie: o.StickyCookie,
+		options: o, forkLogin: login, stickyCookie: o.StickyCookie,
 		balance: BalancePolicy{
 			Algorithm: o.LoadBalancing, slowStart: time.Duration(o.SlowStart), maxInFlight: int64(o.MaxConnections),
 			MaxRetries: -1, RetryWindow: DefaultRetryWindow,
@@ -99,7 +102,7 @@ func parseHashOn(text string) (hashSource, string) {
 
 // reuseIfSame returns old if the options are the same as p's, to keep the state, and otherwise p.
 func (p *Policy) reuseIfSame(old *Policy) *Policy {
-	if p != nil && old != nil && reflect.DeepEqual(p.options, old.options) {
+	if p != nil && old != nil && p.forkLogin == old.forkLogin && reflect.DeepEqual(p.options, old.options) {
 		return old
 	}
 	return p
@@ -114,15 +117,18 @@ type RequestInfo interface {
 }
 
 // cookieValue returns the value of a cookie, or "".
-func cookieValue(info RequestInfo, name string) string {
+func cookieValue(info RequestInfo, name string) string { return cmp.Or(cookieValues(info, name)...) }
+
+// cookieValues returns the values of all cookies with a name.
+func cookieValues(info RequestInfo, name string) (all []string) {
 	for _, header := range info.HeaderValues("Cookie") {
 		for part := range strings.SplitSeq(header, ";") {
 			if k, v, ok := strings.Cut(strings.Trim(part, " \t"), "="); ok && k == name {
-				return strings.Trim(v, `"`)
+				all = append(all, strings.Trim(v, `"`))
 			}
 		}
 	}
-	return ""
+	return all
 }
 
 // FirstHeader returns the first value of a header, or "".

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -31,9 +32,9 @@ type Options struct {
 	// the connection is read and must not block.
 	OnAccess func(*AccessEntry)
 
-	// TrustedProxies are the networks of proxies in front of the router. Only their X-Forwarded-For, -Host, -Proto and
-	// Forwarded headers are used; the headers of other clients are discarded. Containers only count as part of networks
-	// within the private network.
+	// TrustedProxies are the networks of proxies in front of the router. Only their forwarding headers, such as
+	// X-Forwarded-For, are used; those of other clients are discarded. Containers only count as part of networks within
+	// the private network.
 	TrustedProxies []netip.Prefix
 
 	// ProxyProtocol means that connections begin with a PROXY protocol header. This applies to connections from
@@ -78,16 +79,17 @@ type Router struct {
 	*Balancer
 	Conns *connlimit.Limiter // of clients, at all TCP ports
 
-	table    atomic.Pointer[Table]
-	sources  atomic.Pointer[app.ContainerSources]
-	changed  notify.Broadcast // of the table
-	counters counters
-	held     heldRequests
-	hashing  hashingSlots
+	table     atomic.Pointer[Table]
+	sources   atomic.Pointer[app.ContainerSources]
+	dashboard atomic.Pointer[url.URL] // may be nil
+	changed   notify.Broadcast        // of the table
+	counters  counters
+	held      heldRequests
+	hashing   hashingSlots
 
 	mu       sync.Mutex                             // guards the fields below; held during Swap
 	appStats map[string]*appStats                   // by app
-	budgets  map[string]weak.Pointer[projectBudget] // by project
+	budgets  map[string]weak.Pointer[projectBudget] // by app.LimitGroup
 }
 
 // New returns a Router whose table is empty until the first Swap.
@@ -123,7 +125,7 @@ func (r *Router) ServesHost(host string) bool {
 			return true
 		}
 	}
-	return t.exactHosts.get(t.seed, h) != nil || r.IsOwnHost(host) || t.keeperOf(h, len(h)) != ""
+	return t.exactHosts.get(t.seed, h) != nil || r.IsOwnHost(host) || r.IsDashboardHost(host) || t.keeperOf(h, len(h)) != ""
 }
 
 // AppsOf returns the sorted names of the apps that have a route for exactly this host, which may be a wildcard.
@@ -152,7 +154,7 @@ func (r *Router) IsForkHost(host string) bool {
 	var buf [maxHostLen]byte
 	t := r.table.Load()
 	h := t.exactHosts.get(t.seed, normalizeHost(&buf, host))
-	return h != nil && slices.ContainsFunc(h.appendTo(nil), func(route *Route) bool { return route.inFork })
+	return h != nil && slices.ContainsFunc(h.appendTo(nil), func(route *Route) bool { return route.forkOf != "" })
 }
 
 // IsOwnHost reports whether a Host header names Options.OwnHost.

@@ -25,9 +25,9 @@ func stickyID(b *app.Backend) string {
 	return strconv.FormatUint(mixBits(h.Sum64()), 36)
 }
 
-// StickyCookie returns the Set-Cookie header that binds the client to the request's instance. The result is empty if
+// stickyCookie returns the Set-Cookie header that binds the client to the request's instance. The result is empty if
 // the client has that cookie already or the route has no sticky sessions.
-func (req *Request) StickyCookie() string {
+func (req *Request) stickyCookie() string {
 	if req.Policy == nil || req.Policy.stickyCookie == "" {
 		return ""
 	}

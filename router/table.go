@@ -47,7 +47,7 @@ type Route struct {
 	Backends []*app.Backend // sorted by app and index; empty: no instance is healthy
 
 	awaited    bool           // without Backends: requests wait for the first backend
-	inFork     bool           // the Apps belong to a fork
+	forkOf     string         // the parent, if the Apps belong to a fork
 	sleepPaths []string       // of all Apps, see app.Routing
 	Policy     *Policy        // nil: the route has no options
 	nextTurn   *atomic.Uint64 // for round robin; shared with later versions of the route

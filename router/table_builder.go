@@ -6,6 +6,7 @@ import (
 	"hash/maphash"
 	"reflect"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"lattice/app"
@@ -43,8 +44,9 @@ type routeKey struct{ host, path string }
 type builtApp struct {
 	fingerprint uint64 // of everything that routes was built from
 	routes      []appRoute
-	defaultHost string // the host of the primary port; empty if the app has no default routes
-	inFork      bool
+	defaultHost string     // the host of the primary port; empty if the app has no default routes
+	forkOf      string     // app.Status.ForkOf
+	forkLogin   *forkLogin // may be nil
 }
 
 // NewTableBuilder returns a TableBuilder without apps. domain is appended to hosts without a dot. ports are the
@@ -102,12 +104,15 @@ func (b *TableBuilder) Set(s *app.Status) {
 	before := built.routes
 	built.fingerprint = fingerprint
 	built.routes = appRoutes(s, b.domain, b.ports, b.local)
-	built.inFork = s.ForkOf != ""
+	built.forkOf = s.ForkOf
 	built.defaultHost = ""
 	if s.App.HasDefaultRoutes() {
 		built.defaultHost = qualifyHost(s.App.DefaultHost(0), b.domain)
 	}
-	b.updateRoutes(s.App.Name, before, built.routes)
+
+	formerLogin := built.forkLogin
+	built.forkLogin = newForkLogin(s, b.domain, formerLogin)
+	b.updateRoutes(s.App.Name, before, built.routes, built.forkLogin != formerLogin)
 	b.setStopped(s.App.Name, stoppedHosts(s, b.domain))
 }
 
@@ -116,13 +121,13 @@ func (b *TableBuilder) Remove(name string) {
 	if built := b.apps[name]; built != nil {
 		before := built.routes
 		delete(b.apps, name)
-		b.updateRoutes(name, before, nil)
+		b.updateRoutes(name, before, nil, false)
 		b.setStopped(name, nil)
 	}
 }
 
-// updateRoutes rebuilds the routes of an app that differ between before and after.
-func (b *TableBuilder) updateRoutes(name string, before, after []appRoute) {
+// updateRoutes rebuilds the routes of an app that differ between before and after, or all of them if its fork has a new login.
+func (b *TableBuilder) updateRoutes(name string, before, after []appRoute, hasNewLogin bool) {
 	for i := range before {
 		if now := findAppRoute(after, before[i].host, before[i].path); now != nil {
 			reuseBackends(now.backends, before[i].backends)
@@ -133,7 +138,7 @@ func (b *TableBuilder) updateRoutes(name string, before, after []appRoute) {
 
 	for i := range after {
 		old := findAppRoute(before, after[i].host, after[i].path)
-		if old == nil || old.awaited != after[i].awaited || old.reserved != after[i].reserved ||
+		if hasNewLogin || old == nil || old.awaited != after[i].awaited || old.reserved != after[i].reserved ||
 			!reflect.DeepEqual(old.options, after[i].options) || !slices.Equal(old.sleepPaths, after[i].sleepPaths) ||
 			!slices.EqualFunc(old.backends, after[i].backends, func(a, b *app.Backend) bool { return *a == *b }) {
 			b.rebuildRoute(after[i].host, after[i].path, name)
@@ -194,8 +199,8 @@ func (b *TableBuilder) rebuildRoute(host, path, name string) {
 	}
 
 	for _, n := range b.oneProject(routeKey{host, path}, names) {
-		r.addApp(n, findAppRoute(b.apps[n].routes, host, path))
-		r.inFork = b.apps[n].inFork
+		r.addApp(n, findAppRoute(b.apps[n].routes, host, path), b.apps[n].forkLogin)
+		r.forkOf = b.apps[n].forkOf
 	}
 	if old != nil {
 		r.Policy = r.Policy.reuseIfSame(old.Policy)
@@ -216,7 +221,8 @@ func (b *TableBuilder) fingerprint(s *app.Status) uint64 {
 		f.number(p)
 	}
 
-	f.options(s.RouteAccess().Apply(nil))
+	f.options(s.App.Access.Apply(nil))
+	f.text(s.ForkKey + strings.Join(s.ForkAuth, "\n"))
 	f.flag(s.App.NoRoutes)
 	f.text(s.App.HostLabel)
 	f.flag(s.Awaited)

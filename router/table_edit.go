@@ -126,15 +126,15 @@ type appRoute struct {
 }
 
 // addApp adds an app to the route. See mergeOptions for which options apply.
-func (r *Route) addApp(name string, ar *appRoute) {
+func (r *Route) addApp(name string, ar *appRoute, login *forkLogin) {
 	r.Apps = append(r.Apps, name)
 	r.Backends = append(r.Backends, ar.backends...)
 	r.sleepPaths = append(r.sleepPaths, ar.sleepPaths...)
 	r.awaited = r.awaited || ar.awaited
 	if r.Policy == nil {
-		r.Policy = newPolicy(ar.options)
+		r.Policy = newPolicy(ar.options, login)
 	} else if ar.options.Restricts() {
-		r.Policy = newPolicy(mergeOptions(r.Policy.options, ar.options))
+		r.Policy = newPolicy(mergeOptions(r.Policy.options, ar.options), login)
 	}
 }
 

@@ -25,7 +25,7 @@ func appRoutes(s *app.Status, domain string, ports Ports, local func(cell string
 
 	byPort := map[int][]*app.Backend{}
 	for _, rule := range rules {
-		rule.options = s.RouteAccess().Apply(rule.options)
+		rule.options = s.App.Access.Apply(rule.options)
 		backends, known := byPort[rule.port]
 		if !known {
 			backends = slices.Clip(Backends(s.Instances, rule.port, local))

@@ -24,7 +24,7 @@ func (r *Router) applyTable(old, t *Table) (unused []*Upstream) {
 			route.Policy = route.Policy.reuseIfSame(old.Policy)
 		}
 		if route.budget == nil {
-			route.budget = r.budgetOf(route.Apps[0])
+			route.budget = r.budgetOf(route)
 		}
 
 		r.retainStats(route)

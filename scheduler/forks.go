@@ -173,16 +173,6 @@ func (s *Scheduler) checkForks(c app.StoreChange) (err error) {
 	return err
 }
 
-// withForkAdvice adds to the error of checkQuotas that forks count, if they do. The caller holds s.mu.
-func (s *Scheduler) withForkAdvice(err error, before, after map[string]app.QuotaUsage) error {
-	for _, p := range s.projects {
-		if p.Fork != nil && !p.Fork.IsRemoved() && before[p.Fork.Parent] != after[p.Fork.Parent] {
-			return fmt.Errorf("%w; its forks count, too, and 'ltc fork list' shows them", err)
-		}
-	}
-	return err
-}
-
 func (s *Scheduler) checkForkTask(t *app.Task) error {
 	if t.CallbackURL != "" {
 		return cmp.Or(s.refuseInFork(t.Name, "callbacks"), s.checkForkApp(&t.App))
@@ -217,6 +207,14 @@ func (s *Scheduler) forkAuth(name string) []string {
 		return f.BasicAuth
 	}
 	return nil
+}
+
+// forkKey returns app.Status.ForkKey for an app. The caller holds s.mu.
+func (s *Scheduler) forkKey(name string) string {
+	if len(s.forkAuth(name)) == 0 {
+		return ""
+	}
+	return s.cfg.ForkKey
 }
 
 // applyFork tells those who depend on a project's fork about a change. The caller holds s.mu.

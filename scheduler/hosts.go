@@ -25,13 +25,26 @@ func (s *Scheduler) claimNames(ctx context.Context, before, after app.App) (app.
 
 	var others []app.App
 	if !who.HasAllProjects() {
-		project := app.ProjectOf(after.Name)
-		others = slices.DeleteFunc(s.appsIn(app.ProjectPrincipal(project)), func(a app.App) bool { return a.Name == after.Name })
+		others = s.othersInLimitGroup(after.Name)
 	}
 	if err := app.CheckRouteLimits(who, before, after, others); err != nil {
 		return app.App{}, err
 	}
 	return s.names().Claim(who, before, after)
+}
+
+// othersInLimitGroup returns the apps that count against the same limits as the named one, in no order.
+func (s *Scheduler) othersInLimitGroup(name string) (all []app.App) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	group := s.limitGroup(app.ProjectOf(name))
+	for other, a := range s.apps {
+		if other != name && s.limitGroup(app.ProjectOf(other)) == group {
+			all = append(all, a)
+		}
+	}
+	return all
 }
 
 func sameRoutes(a, b app.App) bool {
@@ -62,7 +75,7 @@ func (s *Scheduler) names() *ownership.Names {
 	defer s.mu.Unlock()
 
 	projects = slices.AppendSeq(projects, maps.Values(s.projects))
-	return ownership.NewNames(s.cfg.Domain, s.cfg.ReservedHost, projects, maps.Values(s.apps))
+	return ownership.NewNames(s.cfg.Domain, s.cfg.ReservedHosts, projects, maps.Values(s.apps))
 }
 
 // appsIn returns the apps of who's projects, in no order.

@@ -28,7 +28,7 @@ func (s *Scheduler) Projects() []app.Project {
 		}
 	}
 
-	usage := s.quotaUsage(app.StoreChange{}, func(app.Project) bool { return true })
+	usage := s.quotaUsage(app.StoreChange{}, func(app.Project) bool { return true }, forksCountForParent)
 	list := make([]app.Project, 0, len(all))
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		p := s.withDefaultEgress(all[name])

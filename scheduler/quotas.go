@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"math"
 	"reflect"
@@ -19,8 +20,8 @@ import (
 func (s *Scheduler) admit(c app.StoreChange) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return cmp.Or(s.checkProtocol(c), s.checkForks(c), s.records.check(c), s.volumes.CheckSettings(c), s.checkQuotas(c),
-		s.checkInstanceLimit(c))
+	return cmp.Or(s.checkProtocol(c), s.checkForks(c), s.records.check(c, s.limitGroup), s.volumes.CheckSettings(c),
+		s.checkQuotas(c), s.checkInstanceLimit(c))
 }
 
 // checkQuotas returns an app.ErrQuota if c needs more than a quota allows. The caller holds s.mu.
@@ -33,12 +34,12 @@ func (s *Scheduler) checkQuotas(c app.StoreChange) error {
 		return nil
 	}
 
-	before := s.quotaUsage(app.StoreChange{}, app.Project.HasQuota)
-	after := s.quotaUsage(c, app.Project.HasQuota)
-	if err := app.CheckQuotas(limited, before, after); err != nil {
-		return s.withForkAdvice(err, before, after)
+	forks := s.forkCountingFor(c)
+	err := app.CheckQuotas(limited, s.quotaUsage(app.StoreChange{}, app.Project.HasQuota, forks), s.quotaUsage(c, app.Project.HasQuota, forks))
+	if err != nil && forks == forksCountForParent {
+		return fmt.Errorf("%w; its forks count, too, and 'ltc fork list' shows them", err)
 	}
-	return nil
+	return err
 }
 
 // projectsWithQuota returns the projects that have a quota, by name. The caller holds s.mu.
@@ -128,7 +129,7 @@ func (s *Scheduler) projectOf(name string) app.Project {
 
 // quotaUsage returns the usage of projects after c, by name. The result is complete only for the wanted projects. The
 // caller holds s.mu.
-func (s *Scheduler) quotaUsage(c app.StoreChange, wanted func(app.Project) bool) map[string]app.QuotaUsage {
+func (s *Scheduler) quotaUsage(c app.StoreChange, wanted func(app.Project) bool, forks forkCounting) map[string]app.QuotaUsage {
 	projects := maps.Clone(s.projects)
 	for _, p := range c.PutProjects { // a change of the quota is never refused, unlike a change of the volume settings
 		before := s.project(p.Name)
@@ -140,6 +141,7 @@ func (s *Scheduler) quotaUsage(c app.StoreChange, wanted func(app.Project) bool)
 	}
 
 	counter := app.NewQuotaCounter(projects)
+	counter.ForksApart = forks == forksCountApart
 	counter.ClusterSettings = s.volumes.ClusterSettingsAfter(c)
 	for name, a := range afterChange(s.apps, c.PutApps, func(a *app.App) string { return a.Name }, c.DeleteApps) {
 		from := s.fallbackOf(&a)
@@ -275,7 +277,7 @@ func (s *Scheduler) withVolumeLimit(p app.Project) (app.Project, error) {
 	if p.Quota.VolumeMB == nil || s.projects[p.Name].Quota.VolumeMB != nil {
 		return p, nil
 	}
-	if n := s.quotaUsage(app.StoreChange{}, func(app.Project) bool { return true })[p.Name].UnlimitedVolumes; n > 0 {
+	if n := s.quotaUsage(app.StoreChange{}, func(app.Project) bool { return true }, forksCountForParent)[p.Name].UnlimitedVolumes; n > 0 {
 		return p, app.Invalid("the project %s has %s without a size limit, and this quota counts the limits: "+
 			"set one first, with 'ltc volume set --project %[1]s --size SIZE'", p.Name, human.Count(n, "volume"))
 	}

@@ -8,7 +8,7 @@ import (
 	"lattice/app"
 )
 
-// What each project can keep in the brain's memory and store, with or without a quota.
+// What each app.LimitGroup can keep in the brain's memory and store, with or without a quota.
 const (
 	maxProjectBytes = 128 << 20 // in revisions, tasks, schedules, secrets and log drains
 	minRecordBytes  = 4 << 10   // the minimum size charged for a record, to cover overhead
@@ -35,14 +35,14 @@ func (s *Scheduler) checkInstanceLimit(c app.StoreChange) error {
 			more -= count(before)
 		}
 
-		project := app.ProjectOf(a.Name)
+		project := s.limitGroup(app.ProjectOf(a.Name))
 		if more <= 0 {
 			continue
 		}
 
 		total, capacity := more, 0
 		for name, other := range s.apps {
-			if app.ProjectOf(name) == project {
+			if s.limitGroup(app.ProjectOf(name)) == project {
 				total += count(other)
 			}
 		}
@@ -57,6 +57,14 @@ func (s *Scheduler) checkInstanceLimit(c app.StoreChange) error {
 	}
 
 	return nil
+}
+
+// limitGroup returns a project's app.LimitGroup. The caller holds s.mu.
+func (s *Scheduler) limitGroup(project string) string {
+	if f := s.projects[project].Fork; f != nil {
+		return app.LimitGroup(project, f.Parent)
+	}
+	return project
 }
 
 // A recordKey identifies a record. name is the unique name of the record's owner.
@@ -75,21 +83,36 @@ func newRecordCounter() recordCounter {
 	return recordCounter{map[recordKey]int{}, map[recordGroup]int{}}
 }
 
-// check returns an app.ErrInvalid if c takes a project beyond one of the limits.
-func (r recordCounter) check(c app.StoreChange) error {
+// check returns an app.ErrInvalid if c takes a project beyond one of the limits. limitGroup returns a project's app.LimitGroup.
+func (r recordCounter) check(c app.StoreChange, limitGroup func(project string) string) error {
 	limits := map[string]int{"tasks": maxTasks, "schedules": maxSchedules, "log drains": app.MaxLogDrains}
 	for g, more := range r.growth(recordSizes(c)) {
-		switch after := r.totals[g] + more; {
+		group, before := limitGroup(g.project), r.totals[g]
+		if group != g.project {
+			before = r.total(g.kind, func(project string) bool { return limitGroup(project) == group })
+		}
+
+		switch after := before + more; {
 		case more <= 0:
 		case g.kind == "" && after > maxProjectBytes:
 			return app.Invalid("the apps, tasks, schedules and secrets of project %s take %d MiB on the brain, "+
-				"which is the limit for each project: remove some", g.project, maxProjectBytes>>20)
+				"which is the limit for each project: remove some", group, maxProjectBytes>>20)
 		case limits[g.kind] > 0 && after > limits[g.kind]:
-			return app.Invalid("project %s has %d %s, which is the limit for each project: remove some", g.project, r.totals[g], g.kind)
+			return app.Invalid("project %s has %d %s, which is the limit for each project: remove some", group, before, g.kind)
 		}
 	}
 
 	return nil
+}
+
+// total returns the sum for a kind of record in the selected projects.
+func (r recordCounter) total(kind string, selected func(project string) bool) (sum int) {
+	for g, n := range r.totals {
+		if g.kind == kind && selected(g.project) {
+			sum += n
+		}
+	}
+	return sum
 }
 
 // apply counts a change that has been written.

@@ -9,6 +9,29 @@ import (
 	"lattice/app"
 )
 
+// limitGroup treats the projects pr-1 and pr-2 as forks of shop.
+func limitGroup(project string) string {
+	if strings.HasPrefix(project, "pr-") {
+		return app.LimitGroup(project, "shop")
+	}
+	return project
+}
+
+func TestTheForksOfAProjectShareOneLimit(t *testing.T) {
+	put := func(name string) app.StoreChange { return app.StoreChange{PutTasks: []app.Task{{Name: name}}} }
+	r := newRecordCounter()
+	for i := range maxTasks {
+		r.apply(put(fmt.Sprint("x", i, ".pr-1")))
+	}
+
+	if err := r.check(put("more.pr-2"), limitGroup); !errors.Is(err, app.ErrInvalid) {
+		t.Errorf("in another fork: got %v", err)
+	}
+	if err := r.check(put("more.shop"), limitGroup); err != nil {
+		t.Errorf("in the parent: %v", err)
+	}
+}
+
 func TestRecordsAreLimitedForEachProject(t *testing.T) {
 	big := app.Spec{Image: strings.Repeat("x", 1<<20)}
 	for _, tt := range []struct {
@@ -29,14 +52,14 @@ func TestRecordsAreLimitedForEachProject(t *testing.T) {
 			r.apply(tt.put(fmt.Sprint("x", i, ".shop")))
 		}
 
-		if err := r.check(tt.put("more.shop")); !errors.Is(err, app.ErrInvalid) {
+		if err := r.check(tt.put("more.shop"), limitGroup); !errors.Is(err, app.ErrInvalid) {
 			t.Errorf("one more than %d: got %v", tt.limit, err)
 		}
 
-		replaced := r.check(tt.put("x1.shop"))
-		other := r.check(tt.put("more.blog"))
+		replaced := r.check(tt.put("x1.shop"), limitGroup)
+		other := r.check(tt.put("more.blog"), limitGroup)
 		r.apply(tt.first)
-		if err := errors.Join(replaced, other, r.check(tt.put("more.shop"))); err != nil {
+		if err := errors.Join(replaced, other, r.check(tt.put("more.shop"), limitGroup)); err != nil {
 			t.Errorf("replacing one of %d, in another project, and after a deletion: %v", tt.limit, err)
 		}
 	}

@@ -33,12 +33,13 @@ type Members func() (cells []app.Cell, changed <-chan struct{})
 
 // Config configures a Scheduler. All functions but Members may be nil.
 type Config struct {
-	Store        Store
-	Members      Members
-	Domain       string            // of the cluster
-	ReservedHost string            // an optional full host name that no app may have
-	Placement    placement.Options // how to choose cells
-	Overcommit   bool              // sleeping instances count with their current memory usage, not their size when awake
+	Store         Store
+	Members       Members
+	Domain        string            // of the cluster
+	ReservedHosts []string          // Lattice's own full host names, which no app may take
+	ForkKey       string            // see app.Status.ForkKey
+	Placement     placement.Options // how to choose cells
+	Overcommit    bool              // sleeping instances count with their current memory usage, not their size when awake
 	// RestartGrace is how long after a start of the brain a missing cell counts as suspect instead of dead, and how
 	// long a task waits for a dead cell to return.
 	RestartGrace time.Duration

@@ -62,6 +62,7 @@ func (s *Scheduler) statusIn(buffer []app.Instance, a app.App, name string) app.
 	return app.Status{
 		App: a, Instances: all, Awaited: isAwaited(a, all), PortsClosed: a.ClosesPorts(all),
 		HostPaths: s.hostPaths[app.ProjectOf(name)].MountedBy(&a), ForkOf: s.forkParent(name), ForkAuth: s.forkAuth(name),
+		ForkKey: s.forkKey(name),
 	}
 }
 
@@ -284,7 +285,8 @@ func (s *Scheduler) AppStatuses() map[string]app.AppStatus {
 // cellUsage summarizes what is placed on a cell.
 type cellUsage struct {
 	reserved    app.Resources
-	unlimitedMB int // see app.Cell
+	unlimitedMB int           // see app.Cell
+	byForks     app.Resources // the part of reserved and unlimitedMB that the running instances of forks have
 	instances   app.InstanceCount
 }
 
@@ -304,13 +306,20 @@ func (s *Scheduler) usageOf(cell string) cellUsage {
 
 		in, known := s.reportedInstance(p)
 		need := a.Resources()
+		unlimitedMB := 0
 		if a.MemoryMB == 0 {
-			u.unlimitedMB += cmp.Or(s.asleepMB(&in), in.CountedMemoryMB())
+			unlimitedMB = cmp.Or(s.asleepMB(&in), in.CountedMemoryMB())
 		} else {
 			need.MemoryMB = cmp.Or(s.asleepMB(&in), need.MemoryMB)
 		}
 
 		u.reserved.Add(need, 1)
+		u.unlimitedMB += unlimitedMB
+		if s.forkParent(p.App) != "" {
+			u.byForks.Add(need, 1)
+			u.byForks.MemoryMB += unlimitedMB
+		}
+
 		switch {
 		case !known || (in.State == app.Claimed && !in.Stopping):
 			u.instances.Claimed++

@@ -33,6 +33,7 @@ func (s *Scheduler) Routable(names []string) (routes []wire.RouteConfig, missing
 
 		s.routed = all
 		status := app.Status{App: a, Instances: all, Awaited: isAwaited(a, all), PortsClosed: a.ClosesPorts(all), ForkAuth: s.forkAuth(name)}
+		status.ForkKey = s.forkKey(name)
 		routes = append(routes, wire.NewRouteConfig(status))
 	}
 

@@ -108,6 +108,7 @@ var importers = map[string]string{
 	"filippo.io/age":                        "node/replica/backup",
 	"github.com/coder/websocket":            "api/client api/wsconn",
 	"github.com/tg123/go-htpasswd":          "router",
+	"github.com/trustelem/zxcvbn":           "auth",
 	"github.com/wneessen/go-mail":           "internal/messenger",
 	"github.com/miekg/dns":                  "cells/netd router/certs/dns01",
 	"github.com/libdns/":                    "router/certs/dns01",

@@ -36,6 +36,7 @@ func ofUser(work ...app.WorkKind) recordRule {
 var recordRules = map[string]recordRule{
 	"alert-receiver": ofUser(app.WorkReceiver),
 	"apps":           ofUser(app.WorkAppUpdates),
+	"forks":          ofUser(app.WorkForkPassword),
 	"join-tokens":    ofUser(app.WorkJoinToken),
 	"log-drains":     ofUser(app.WorkLogDrain),
 	"projects":       ofUser(app.WorkProjectUpdates),
@@ -43,6 +44,7 @@ var recordRules = map[string]recordRule{
 	"schedules":      ofUser(app.WorkSchedule, app.WorkScheduleCallback),
 	"ssh-keys":       ofUser(app.WorkSSHKey),
 	"tasks":          ofUser(app.WorkCallback),
+	"users":          ofUser(app.WorkInvitation),
 
 	"backup-plans":       {rights: "the cluster's if an admin has set it, or else its project's", leaving: "it stays"},
 	"deploys":            {rights: "its user's in one project, at each request", leaving: "it fails, and is reverted"},
@@ -58,7 +60,6 @@ var recordRules = map[string]recordRule{
 	"records/role":       {rights: "none: the user's account decides", leaving: "it is deleted before the name is used again"},
 	"records/service":    {rights: "its drain has those of the user who has set the URL", leaving: "its drain ends"},
 	"variables":          {rights: "its project's; only an admin's value can choose access to a machine", leaving: "it stays, as an editor's"},
-	"users":              {rights: "the user's", leaving: "it is deleted"},
 
 	"acme":                   ofCluster,
 	"alert-leader":           ofCluster,
@@ -86,7 +87,6 @@ var recordRules = map[string]recordRule{
 	"host-paths":          ofProject,
 	"image-tags":          ofProject,
 	"images":              ofProject,
-	"forks":               ofProject,
 	"fork-variables":      ofProject,
 	"managed-services":    ofProject,
 	"placements":          ofProject,

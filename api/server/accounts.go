@@ -10,7 +10,7 @@ import (
 	"lattice/app"
 )
 
-// Accounts is the part of Users that concerns invitations and named tokens.
+// Accounts is the part of Users that concerns invitations and tokens.
 type Accounts interface {
 	Invite(api.InvitationRequest) (api.Invitation, error)
 
@@ -21,10 +21,13 @@ type Accounts interface {
 	NamedTokens() []app.NamedToken // of all users
 	AddNamedToken(user app.Principal, r api.NamedTokenRequest) (api.NewNamedToken, error)
 	RemoveNamedToken(ctx context.Context, t app.NamedToken) error
+
+	ReplaceAdminToken(ctx context.Context) (api.NewUser, error)
 }
 
 func (s *server) invite(c *gin.Context, r api.InvitationRequest) (api.Invitation, error) {
 	auditOf(c).subject = r.Name
+	r.Owner = callerOf(c).Owner()
 	defer s.endAccessIfChanged(r.Name)()
 	return s.cfg.Users.Invite(r)
 }
@@ -67,10 +70,12 @@ func (s *server) changeAccount(c *gin.Context, r api.AccountChange) (api.NewUser
 	}
 
 	switch {
-	case who.Name == app.AdminName:
-		return api.NewUser{}, app.Invalid("the admin token has no account: give yourself one with 'ltc user invite NAME --role admin'")
 	case r.NewToken == (r.Password != ""):
 		return api.NewUser{}, app.Invalid("ask for either a new password or a new token")
+	case who.Name == app.AdminName && !r.NewToken:
+		return api.NewUser{}, app.Invalid("the admin token has no account: give yourself one with 'ltc user invite NAME --role admin'")
+	case who.Name == app.AdminName && c.GetString(sessionTokenKey) != "":
+		return api.NewUser{}, app.Forbidden("a browser can't replace the admin token: run 'ltc user token admin'")
 	case c.GetString(sessionTokenKey) != "" && s.hasPassword(who): // an unattended browser must not lock the user out
 		if err := s.confirmPassword(c, who, r.CurrentPassword); err != nil {
 			return api.NewUser{}, err
@@ -78,6 +83,9 @@ func (s *server) changeAccount(c *gin.Context, r api.AccountChange) (api.NewUser
 	}
 
 	defer s.endAccessIfChanged(who.Name)()
+	if who.Name == app.AdminName {
+		return s.cfg.Users.ReplaceAdminToken(c.Request.Context())
+	}
 	return s.cfg.Users.ChangeUser(c.Request.Context(), who.Name, api.UserChange{Password: r.Password}, false)
 }
 

@@ -275,6 +275,9 @@ func (s *server) listRevisions(c *gin.Context) ([]appdiff.ComparedRevision, erro
 func (s *server) showSettings(c *gin.Context) ([]appdiff.Setting, error) {
 	st, err := s.cfg.Apps.Status(c.Param("name"))
 	st.App = withoutCheckout(st.App)
+	if mustRedact(c) { // first, because settings are text
+		st = redact.ForViewer(st)
+	}
 	return appdiff.Settings(st), err
 }
 

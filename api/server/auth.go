@@ -91,6 +91,10 @@ func (s *server) identifyCaller(c *gin.Context, token string) (app.Principal, er
 
 // authorizeUser lets the request pass if the caller's role allows it.
 func (s *server) authorizeUser(c *gin.Context, who app.Principal, op *api.Operation) {
+	if op.Previews {
+		who = who.ForPreviews(c.Param("name"))
+	}
+
 	want := op.Role
 	switch {
 	case who.Deploy != nil && !op.Deploys:
@@ -98,7 +102,7 @@ func (s *server) authorizeUser(c *gin.Context, who app.Principal, op *api.Operat
 	case hasRole(who, want), c.FullPath() == "" && who.CanView(): // unknown paths are answered with 404
 		c.Set(callerKey, who)
 		c.Request = c.Request.WithContext(app.WithPrincipal(c.Request.Context(), who))
-		if _, ok := c.Get(callerContextKey); !ok && who.Name != "" && !who.CredentialsSince.IsZero() {
+		if _, ok := c.Get(callerContextKey); !ok && who.ID != "" && who.CanView() {
 			c.Set(callerContextKey, s.userContexts.get(who))
 		}
 	case want == api.OwnCell:
@@ -160,8 +164,7 @@ func (s *server) authorizeCell(c *gin.Context) {
 	}
 }
 
-// callerContext returns a context that is cancelled when the caller loses
-// access. It never ends for the admin token.
+// callerContext returns a context that is cancelled when the caller loses access.
 func callerContext(c *gin.Context) context.Context {
 	if in, ok := c.Value(callerContextKey).(context.Context); ok {
 		return in

@@ -28,23 +28,19 @@ type Builds interface {
 	MaxSourceBytes() int64
 }
 
-// DeploySource, followed by a deploy's ID, is the app.Build.Source of that deploy's builds. No directory name has this
-// prefix.
-const DeploySource = "deploy/"
-
 func (s *server) createBuild(c *gin.Context, r app.BuildRequest) (app.Task, error) {
 	if err := r.Validate(); err != nil {
 		return app.Task{}, err
 	}
 	who := callerOf(c)
-	if err := cmp.Or(errors.Join(validateImage(r.Image), validateImage(r.Builder)), checkBuild(who, r)); err != nil {
+	if err := cmp.Or(errors.Join(validateImage(r.Image), validateImage(r.Builder)), checkBuild(who, r, s.cfg.Images.ImageOwners)); err != nil {
 		return app.Task{}, err
 	}
 
 	r.Projects = who.Projects
 	r.CommonImages = who.DeployRights().CommonImages
 	if who.Deploy != nil {
-		r.Source = DeploySource + who.Deploy.ID
+		r.Source = app.DeploySource + who.Deploy.ID
 	}
 	return withoutSecrets(s.cfg.Builds.CreateBuild(c.Request.Context(), r))
 }

@@ -28,6 +28,7 @@ type Images interface {
 	SetAllowedImages(ctx context.Context, patterns []string) error
 
 	Images(ctx context.Context) ([]app.StoredImage, error) // sorted by name
+	ImageOwners(repo string) []string                      // see app.ImageOwners
 	Prune(ctx context.Context, r api.PruneRequest) (app.PruneResult, error)
 	PruneProject(ctx context.Context, project string, r api.PruneRequest) (app.PruneResult, error)
 }

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"sync/atomic"
@@ -96,5 +97,32 @@ func TestRightPasswordsAreLimitedForEachAddress(t *testing.T) {
 		login("192.0.2.2:1", password, nil)
 		time.Sleep(time.Second)
 		login("192.0.2.1:1", password, nil)
+	})
+}
+
+func TestGuessingLocksNobodyOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLoginLimiter()
+		checked := 0
+		login := func(addr string, result error) error {
+			_, err := l.try(t.Context(), addr, api.LoginRequest{Name: "ann", Password: "x"}, func() (app.Principal, error) {
+				checked++
+				return app.Principal{}, result
+			})
+			return err
+		}
+
+		for i := range 1000 { // one site has many networks
+			_ = login(fmt.Sprintf("[2001:db8:1:%x::1]:1", i), app.ErrUnauthorized)
+		}
+		if checked != 53 {
+			t.Errorf("%d guesses were checked, want the 50 of the name and the 3 of the site", checked)
+		}
+
+		for i, result := range []error{app.ErrUnauthorized, app.ErrUnauthorized, nil, nil, nil} {
+			if err := login("192.0.2.1:1", result); err != result {
+				t.Errorf("ann's attempt %d: got %v", i+1, err)
+			}
+		}
 	})
 }

@@ -34,6 +34,9 @@ func (s *server) login(c *gin.Context) {
 		if err != nil {
 			s.cfg.Log.Warn("login refused", "addr", c.Request.RemoteAddr, "reason", err)
 		}
+		if errors.Is(err, app.ErrUnauthorized) && r.Password != "" && s.cfg.OnWrongPassword != nil {
+			s.cfg.OnWrongPassword(r.Name, c.RemoteIP())
+		}
 		return who, err
 	})
 	if err != nil {
@@ -78,7 +81,12 @@ func (s *server) authenticate(r api.LoginRequest) (app.Principal, error) {
 func (s *server) callerByToken(token string) (app.Principal, error) {
 	role, err := s.cfg.Auth.Role(token)
 	if err == nil {
-		return app.Principal{ID: app.AdminName, Name: app.AdminName, Role: role}, nil
+		who := app.Principal{ID: app.AdminName, Name: app.AdminName, Role: role}
+		if who.IsAdmin() && s.cfg.Users != nil {
+			admin, _ := s.cfg.Users.UserByName(app.AdminName)
+			who.CredentialsSince = admin.CredentialsSince
+		}
+		return who, nil
 	}
 	if s.cfg.Users == nil {
 		return app.Principal{}, err
@@ -125,7 +133,7 @@ func (s *server) sessionOf(r *http.Request) (*loginSession, bool) {
 	}
 
 	sess, ok := s.loginSessions.get(token)
-	if !ok || sess.caller.CredentialsSince.IsZero() {
+	if !ok || s.cfg.Users == nil {
 		return sess, ok
 	}
 

@@ -20,6 +20,13 @@ type loginLimiter struct {
 	passwords ratelimit.Limiter[netip.Prefix] // right or wrong
 	byAddr    ratelimit.Limiter[netip.Prefix] // failures
 	byName    ratelimit.Limiter[string]       // failures
+	spare     ratelimit.Limiter[spareKey]     // failures to which byName doesn't apply, so that strangers can't lock a user out
+}
+
+// A spareKey is a user's name and the site of a client: an IPv4 address, or an IPv6 /48, which is what one customer can get.
+type spareKey struct {
+	name string
+	site netip.Prefix
 }
 
 func newLoginLimiter() *loginLimiter {
@@ -27,8 +34,8 @@ func newLoginLimiter() *loginLimiter {
 		turns:     ratelimit.Slots[netip.Prefix]{PerKey: 1},
 		passwords: ratelimit.Limiter[netip.Prefix]{Burst: 100, Every: 500 * time.Millisecond},
 		byAddr:    ratelimit.Limiter[netip.Prefix]{Burst: 10, Every: 10 * time.Second},
-		// Higher, so that an attacker can't easily lock a user out.
-		byName: ratelimit.Limiter[string]{Burst: 50, Every: 10 * time.Second},
+		byName:    ratelimit.Limiter[string]{Burst: 50, Every: 10 * time.Second},
+		spare:     ratelimit.Limiter[spareKey]{Burst: 3, Every: time.Hour},
 	}
 }
 
@@ -47,8 +54,9 @@ func (l *loginLimiter) try(
 
 	now := time.Now()
 	wait := l.byAddr.Take(client, now)
+	refund := func() {}
 	if wait == 0 && name != "" {
-		wait = l.byName.Take(name, now)
+		refund, wait = l.takeForName(name, client, now)
 	}
 	if wait > 0 {
 		return app.Principal{}, api.Errorf(api.ErrTooManyRequests, "too many failed logins: try again in %s", wholeSeconds(wait))
@@ -62,8 +70,17 @@ func (l *loginLimiter) try(
 	}
 
 	l.byAddr.Return(client)
-	l.byName.Return(name)
+	refund()
 	return who, err
+}
+
+// takeForName counts an attempt for a name, and returns the function that takes it back, or how long the client has to wait.
+func (l *loginLimiter) takeForName(name string, client netip.Prefix, now time.Time) (refund func(), wait time.Duration) {
+	site, _ := client.Addr().Prefix(min(client.Bits(), 48)) // zero for an invalid address
+	if key := (spareKey{name, site}); l.spare.Take(key, now) == 0 {
+		return func() { l.spare.Return(key) }, 0
+	}
+	return func() { l.byName.Return(name) }, l.byName.Take(name, now)
 }
 
 func wholeSeconds(d time.Duration) time.Duration { return (d + time.Second - 1).Truncate(time.Second) }

@@ -29,6 +29,11 @@ type Projects interface {
 
 func (s *server) listProjects(c *gin.Context) ([]app.Project, error) {
 	all := s.cfg.Projects.Projects()
+	own := callerOf(c).DeployRights().Project
+	if own != "" && !slices.ContainsFunc(all, func(p app.Project) bool { return p.Name == own }) { // its first deploy has the same rights
+		all = append(all, s.cfg.Projects.Project(own))
+	}
+
 	for i, p := range all {
 		all[i] = p.For(callerOf(c))
 	}
@@ -60,16 +65,13 @@ func (s *server) changeProjectSleep(c *gin.Context, r api.SleepChange) (app.Proj
 }
 
 // checkBuild returns an ErrForbidden unless the caller may build an image in its project.
-func checkBuild(who app.Principal, r app.BuildRequest) error {
+func checkBuild(who app.Principal, r app.BuildRequest, owners app.ImageOwners) error {
 	project := cmp.Or(r.Project, app.DefaultProject)
-	may := who.HasRepo // the first image is written, the second only read
-	for _, image := range []string{r.Image, r.Builder} {
-		if repo, own := app.ClusterRepo(image); image != "" && own && !may(repo) {
-			return api.Errorf(api.ErrForbidden,
-				"%s can't use the image %s: of the cluster's images, only those named %s%s/NAME belong to the project",
-				who.Name, image, app.ClusterImagePrefix, project)
-		}
-		may = who.MayPull
+	if repo, own := app.ClusterRepo(r.Image); own && !who.HasRepo(repo) {
+		return who.ImageRefusal(r.Image, project)
+	}
+	if repo, own := app.ClusterRepo(r.Builder); r.Builder != "" && own && !who.MayPull(repo, owners) {
+		return who.ImageRefusal(r.Builder, project)
 	}
 	return nil
 }
@@ -84,11 +86,9 @@ func (s *server) checkChange(c *gin.Context, before, after app.App) error {
 	}
 
 	project := app.ProjectOf(after.Name)
-	for _, image := range imagesOf(after) {
-		if repo, own := app.ClusterRepo(image); own && !slices.Contains(imagesOf(before), image) && !who.MayPull(repo) {
-			return api.Errorf(api.ErrForbidden,
-				"%s can't use the image %s: of the cluster's images, only those named %s%s/NAME belong to the project",
-				who.Name, image, app.ClusterImagePrefix, project)
+	for _, image := range after.Images() {
+		if repo, own := app.ClusterRepo(image); own && !slices.Contains(before.Images(), image) && !who.MayPull(repo, s.cfg.Images.ImageOwners) {
+			return who.ImageRefusal(image, project)
 		}
 	}
 
@@ -121,15 +121,6 @@ func (s *server) checkChange(c *gin.Context, before, after app.App) error {
 
 	p, err := s.checkDeploy(who, after)
 	return cmp.Or(err, p.CheckPermissions(before, after))
-}
-
-// imagesOf returns the images of an app and its hooks. Hooks run with the rights of the next user to start the app.
-func imagesOf(a app.App) []string {
-	images := []string{a.Image}
-	for _, h := range a.PreStart {
-		images = append(images, h.Image)
-	}
-	return images
 }
 
 // checkEntry returns an error if an app exists, and the caller may not change the code that the app runs. See

@@ -105,6 +105,8 @@ func (viewers) UserByToken(token string) (app.Principal, error) {
 	return app.Principal{}, app.Unauthorized("no")
 }
 
+func (viewers) UserByName(string) (app.Principal, bool) { return app.Principal{}, false }
+
 func TestUnknownPathsCheckRole(t *testing.T) {
 	s := New(Config{
 		Auth: tokens{"u": app.RoleAdmin, "c": app.RoleJoin},

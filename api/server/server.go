@@ -96,6 +96,9 @@ type Config struct {
 	// Web serves everything outside /api, without authentication; nil: 404.
 	Web http.Handler
 
+	// OnWrongPassword, if set, gets the name and the IP address of each login with a wrong password. The name need not exist.
+	OnWrongPassword func(name, ip string)
+
 	// Heartbeat is the maximum time a stream sends nothing; 0: 15 s.
 	Heartbeat time.Duration
 

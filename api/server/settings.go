@@ -12,13 +12,13 @@ import (
 	"lattice/app"
 )
 
-// Settings has the cluster's domain and certificates. All methods can be called concurrently.
+// Settings has the cluster's domain, certificates and allow list. All methods can be called concurrently.
 type Settings interface {
 	InForce() api.Settings
 
 	// Change stores changes, or returns ErrInvalid. The result has all settings. They take effect once apply is called, which ends
-	// all open requests.
-	Change(changes api.Settings) (next api.Settings, apply func(), err error)
+	// all open requests. client is the address and port of the caller, whom the changes must not lock out.
+	Change(changes api.Settings, client string) (next api.Settings, apply func(), err error)
 
 	DashboardURL() string // api.Info.DashboardURL
 	Certificate(host string) app.HostCertificate
@@ -30,7 +30,7 @@ func (s *server) clusterSettings(*gin.Context) (api.Settings, error) {
 
 func (s *server) changeSettings(c *gin.Context, changes api.Settings) (api.Settings, error) {
 	auditOf(c).subject = strings.Join(slices.Sorted(maps.Keys(changes)), ", ")
-	next, apply, err := s.cfg.Settings.Change(changes)
+	next, apply, err := s.cfg.Settings.Change(changes, c.Request.RemoteAddr)
 	if err == nil {
 		context.AfterFunc(c.Request.Context(), apply) // after the response
 	}

@@ -28,7 +28,7 @@ type Users interface {
 	// UserByToken returns ErrUnauthorized if no user has the token.
 	UserByToken(token string) (app.Principal, error)
 
-	// UserByName returns the current state of a user or a named token.
+	// UserByName returns the current state of a user, a named token or the admin token.
 	UserByName(name string) (app.Principal, bool)
 
 	Accounts

@@ -33,7 +33,13 @@ func (s *server) showVariables(c *gin.Context) (app.ProjectVariables, error) {
 	if s.cfg.Deploys == nil {
 		return app.ProjectVariables{}, nil
 	}
-	return s.cfg.Deploys.VariablesFor(callerOf(c), c.Param("project"))
+
+	who, project := callerOf(c), c.Param("project")
+	vars, err := s.cfg.Deploys.VariablesFor(who, project)
+	if err == nil && len(vars.List()) > 0 && who.ID != "" && who.Deploy == nil { // the brain's own work shows them to nobody
+		s.emit(app.Event{Kind: app.EventAuditRead, Actor: who.Name, Message: "read the variables of " + project})
+	}
+	return vars, err
 }
 
 func (s *server) changeVariables(c *gin.Context, change app.VariablesChange) ([]app.Deploy, error) {

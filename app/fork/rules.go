@@ -109,6 +109,12 @@ func (c *confinement) hostAccess() {
 // routes gives each host a replacement, so that apps which share a host by paths still do. Published ports can't ask for a password.
 func (c *confinement) routes() {
 	a := &c.app
+	if a.HasDefaultRoutes() { // they can't have options, and would be open to everybody once the published ports are gone
+		defaults := (&app.Status{App: *a}).DefaultRoutes()
+		if slices.ContainsFunc(defaults, func(r app.Route) bool { return r.Options.Restricts() }) {
+			a.Routes = defaults
+		}
+	}
 	a.PortRoutes = without(c, a.PortRoutes, "the published port %s", func(app.PortRoute) bool { return true })
 
 	var routes []app.Route

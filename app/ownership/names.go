@@ -31,9 +31,10 @@ func (c claim) isHost() bool { return c.kind == routeHost || c.kind == defaultHo
 
 // Names records which project has which name, and decides who may claim a name. Names is immutable and does no I/O.
 type Names struct {
-	domain, reserved string
-	projects         []app.Project
-	projectNames     []string
+	domain       string
+	reserved     []string
+	projects     []app.Project
+	projectNames []string
 
 	// The values are the projects that have the key.
 	hosts       map[string][]string // of HTTP routes
@@ -46,9 +47,9 @@ type Names struct {
 	inNetwork   map[[2]string][]string // by network, and name or alias of an app
 }
 
-// NewNames returns the names of a cluster. domain is the cluster's domain, and reserved is a full host name that no app
-// may have, or "". projects must include projects that only have users so far. The apps' projects are added.
-func NewNames(domain, reserved string, projects []app.Project, apps iter.Seq[app.App]) *Names {
+// NewNames returns the names of a cluster. domain is the cluster's domain, and reserved are the full host names that no app
+// may take. projects must include projects that only have users so far. The apps' projects are added.
+func NewNames(domain string, reserved []string, projects []app.Project, apps iter.Seq[app.App]) *Names {
 	n := &Names{
 		domain: domain, reserved: reserved, projects: projects,
 		hosts: map[string][]string{}, serverNames: map[string][]string{}, bases: map[string][]string{}, numbered: map[string][]string{},
@@ -143,7 +144,7 @@ func (n *Names) claims(a *app.App) []claim {
 func (n *Names) check(who app.Principal, a *app.App, c claim) error {
 	project := app.ProjectOf(a.Name)
 	switch {
-	case c.isHost() && c.name == n.reserved:
+	case (c.isHost() || c.kind == serverName) && slices.Contains(n.reserved, c.name):
 		return app.Invalid("host name %s belongs to Lattice itself: use another one", c.name)
 	case c.isHost() && n.isTaken(c.name, project):
 		return app.Invalid("host name %s belongs to an app in another project: use another one, or remove that route first; "+

@@ -58,7 +58,7 @@ func testNames() *ownership.Names {
 	} {
 		apps = append(apps, named(text))
 	}
-	return ownership.NewNames("apps.test", "receptor.apps.test", projects, slices.Values(apps))
+	return ownership.NewNames("apps.test", []string{"receptor.apps.test", "dashboard.apps.test"}, projects, slices.Values(apps))
 }
 
 var editorOfShop = app.ProjectPrincipal("shop")
@@ -145,7 +145,7 @@ func TestRandomClaims(t *testing.T) {
 			label := pick("a", "b") + pick("", "-b") + pick("", "", "-c") + pick("", "", "-1")
 			project := pick(all...)
 			a := named(app.JoinName(label, project) + " " + pick("", "port=1", label, label+"-c"))
-			a, err := ownership.NewNames("apps.test", "", projects, slices.Values(apps)).Claim(editorOf(a), app.App{}, a)
+			a, err := ownership.NewNames("apps.test", nil, projects, slices.Values(apps)).Claim(editorOf(a), app.App{}, a)
 			if err != nil {
 				continue
 			}
@@ -240,7 +240,7 @@ func TestRouteLimits(t *testing.T) {
 
 func TestAllowedNetworks(t *testing.T) {
 	projects := []app.Project{{Name: "shop", Networks: []string{"proxy"}}}
-	names := ownership.NewNames("apps.test", "", projects, slices.Values([]app.App{named("web.bank net=proxy alias=teller")}))
+	names := ownership.NewNames("apps.test", nil, projects, slices.Values([]app.App{named("web.bank net=proxy alias=teller")}))
 	for _, c := range []struct {
 		trigger             app.DeployTrigger
 		before, after, want string

@@ -21,13 +21,18 @@ const (
 	secretURL      secretKind = "url"      // all of a URL but its scheme and host
 	secretOption   secretKind = "option"   // a header's value, in a line of RouteOptions.KeyValues
 	secretDigest   secretKind = "digest"   // a digest of a user's files, which can confirm a guess of their content
+
+	// secretCommand is a command line, into which files fill passwords as readily as into variables. Only ForViewer hides it,
+	// because everybody else needs to see it without asking.
+	secretCommand secretKind = "command"
 )
 
-// ForViewer returns v for display to a viewer, with RedactedValue in place of every secret at any depth. The output of
-// builds and deploys is also withheld; see outputHolder. v is not modified, but the parts without secrets are shared
-// with the result.
+// ForViewer returns v for display to a viewer, with RedactedValue in place of every secret at any depth. Commands, and the
+// output of builds and deploys, are also withheld; see outputHolder. v is not modified, but the parts without secrets
+// are shared with the result.
 func ForViewer[T any](v T) T {
-	return mapWith(v, secretMapper{secret: func(secretKind, string) string { return app.RedactedValue }, withholdOutput: true})
+	mask := func(secretKind, string) string { return app.RedactedValue }
+	return mapWith(v, secretMapper{secret: mask, withCommands: true, isForViewer: true})
 }
 
 // HideSecrets is like ForViewer, but for users who may know the secrets and simply haven't asked. Secrets become
@@ -50,10 +55,21 @@ func SecretsIn(v any) (all []string) {
 	return all
 }
 
+// Rewrite returns v with f applied to every value and every word of a command that may have a secret. It doesn't modify v.
+func Rewrite[T any](v T, f func(text string) string) T {
+	return mapWith(v, secretMapper{withCommands: true, secret: func(kind secretKind, text string) string {
+		if kind == secretValue || kind == secretCommand {
+			return f(text)
+		}
+		return text
+	}})
+}
+
 // A secretMapper replaces the secrets in a value.
 type secretMapper struct {
-	secret         func(kind secretKind, secret string) string // returns the replacement
-	withholdOutput bool
+	secret       func(kind secretKind, secret string) string // returns the replacement
+	withCommands bool
+	isForViewer  bool
 }
 
 func mapSecrets[T any](v T, f func(kind secretKind, secret string) string) T {
@@ -68,8 +84,11 @@ func mapWith[T any](v T, f secretMapper) T {
 
 // walk returns a copy of v with its secrets replaced. kind is the tag of the field that v is part of.
 func (m secretMapper) walk(v reflect.Value, kind secretKind) reflect.Value {
-	if (kind == "" && !mayHoldSecrets(v.Type())) || v.IsZero() {
+	if (kind == "" && !mayHoldSecrets(v.Type())) || v.IsZero() || (kind == secretCommand && !m.withCommands) {
 		return v
+	}
+	if m.isForViewer && kind == secretCommand && v.Kind() == reflect.Slice {
+		v = v.Slice(0, min(v.Len(), 1)) // one mask for all words
 	}
 
 	out := reflect.New(v.Type()).Elem()
@@ -102,7 +121,7 @@ func (m secretMapper) walk(v reflect.Value, kind secretKind) reflect.Value {
 		for _, field := range secretFields(v.Type()) {
 			out.Field(field.index).Set(m.walk(v.Field(field.index), field.kind))
 		}
-		if holder, ok := out.Addr().Interface().(outputHolder); ok && m.withholdOutput {
+		if holder, ok := out.Addr().Interface().(outputHolder); ok && m.isForViewer {
 			holder.WithholdOutput()
 		}
 	default:
@@ -115,7 +134,7 @@ func (m secretMapper) walk(v reflect.Value, kind secretKind) reflect.Value {
 // replace returns text with its secret part replaced.
 func (m secretMapper) replace(kind secretKind, text string) string {
 	switch kind {
-	case secretValue, secretDigest:
+	case secretValue, secretDigest, secretCommand:
 		return m.secret(kind, text)
 	case secretPassword:
 		if user, hash, ok := strings.Cut(text, ":"); ok {

@@ -78,7 +78,7 @@ func TestRedactKeepsTheRest(t *testing.T) {
 func TestSuspiciousFieldsAreMarked(t *testing.T) {
 	suspicious := regexp.MustCompile(`(?i)passw|token|secret|key|credential|auth|header|env|cert|url`)
 	harmless := []string{
-		"SecretFile.Secret", "Build.Secrets", // names of secrets
+		"SecretFile.Secret", "Build.Secrets", "Fork.ReplacedSecrets", "ForkSettings.Secrets", // names of secrets
 		"Spec.SecretVersions", // keyed digests
 		"Status.URLs",         // public
 		"Spec.RemoveEnv",      // names of variables

@@ -3,6 +3,7 @@ package sessions
 import (
 	"encoding/json"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -224,6 +225,10 @@ func (r Request) validateKind() error {
 // Summary describes the session in a word or two. To avoid revealing secrets, only the first word of a command is
 // shown.
 func (r Request) Summary() string {
+	if r.IsDump() {
+		return "database dump"
+	}
+
 	first := r.ShellLine
 	switch r.Kind {
 	case KindExec:
@@ -240,6 +245,16 @@ func (r Request) Summary() string {
 		}
 	}
 	return string(r.Kind)
+}
+
+// DatabaseCommand returns the command that calls a function of a database's script, which is in the variable LATTICE_SCRIPT.
+func DatabaseCommand(function string) []string {
+	return []string{"sh", "-c", `eval "$LATTICE_SCRIPT"`, "sh", function}
+}
+
+// IsDump reports whether r is how ltc and the dashboard dump a database.
+func (r Request) IsDump() bool {
+	return r.Kind == KindExec && slices.Equal(r.Command, DatabaseCommand("dump"))
 }
 
 // ForHook returns the request that runs a hook.

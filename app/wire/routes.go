@@ -18,7 +18,8 @@ type RouteUpdate struct {
 	Apps        []RouteConfig `json:"apps,omitempty"`   // new or changed apps
 	RemovedApps []string      `json:"gone,omitempty"`   // names
 
-	Certificates *CertificateSettings `json:"certificates,omitempty"` // only if Full; nil: unchanged
+	Certificates *CertificateSettings `json:"certificates,omitempty"`  // only if Full; nil: unchanged
+	DashboardURL string               `json:"dashboard_url,omitempty"` // for redirects of its host; only if Full; empty: unchanged
 
 	Peers []app.NetworkPeer `json:"peers,omitempty"` // all peers in the private network; empty if unchanged
 
@@ -33,8 +34,8 @@ type CertificateSettings struct {
 	DNSChallenge bool   `json:"dns_challenge,omitempty"` // the leader adds DNS records
 }
 
-// RouteConfig is the part of an app that routers need. The only secrets included are the password hashes for basic
-// authentication.
+// RouteConfig is the part of an app that routers need. The only secrets included are those for checking the
+// passwords of routes and forks.
 type RouteConfig struct {
 	Name      string          `json:"name"`
 	Ports     []int           `json:"ports,omitempty"`
@@ -67,7 +68,9 @@ type RouteConfig struct {
 	PortsClosed bool `json:"ports_closed,omitempty"` // Status.PortsClosed
 
 	Access     app.AccessRules `json:"access,omitzero"`
-	ForkOf     string          `json:"fork_of,omitempty"` // Status.ForkOf
+	ForkOf     string          `json:"fork_of,omitempty"`                     // Status.ForkOf
+	ForkAuth   []string        `json:"fork_auth,omitempty" secret:"password"` // Status.ForkAuth
+	ForkKey    string          `json:"fork_key,omitempty" secret:"value"`     // Status.ForkKey
 	SleepPaths []string        `json:"sleep_paths,omitempty"`
 
 	RouterPorts  map[int]time.Time `json:"router_ports,omitempty"`  // see AppStatus
@@ -134,7 +137,12 @@ func NewRouteConfig(s app.Status) RouteConfig {
 	r.Services = s.App.BoundServices()
 	r.IsService = s.App.IsService()
 	r.NoEgress = s.App.NoEgress
-	r.Access = s.RouteAccess()
+	r.Access = s.App.Access
+	r.ForkAuth = s.ForkAuth
+	r.ForkKey = s.ForkKey
+	if len(r.Access.BasicAuth) == 0 { // for the routers of version 0.3.0, which ignore ForkAuth
+		r.Access.BasicAuth = s.ForkAuth
+	}
 	r.ForkOf = s.ForkOf
 	r.Compose = s.App.Compose
 	r.Names = serviceNames(s)
@@ -164,6 +172,9 @@ func (r RouteConfig) Status(buffer []app.Instance) app.Status {
 	for _, in := range r.Instances {
 		instances = append(instances, in.Instance())
 	}
+	if slices.Equal(r.Access.BasicAuth, r.ForkAuth) {
+		r.Access.BasicAuth = nil
+	}
 
 	return app.Status{
 		App: app.App{
@@ -178,7 +189,8 @@ func (r RouteConfig) Status(buffer []app.Instance) app.Status {
 				ChosenPorts: r.ChosenPorts,
 			},
 		},
-		Instances: instances, Awaited: r.Awaited, PortsClosed: r.PortsClosed, ForkOf: r.ForkOf,
+		Instances: instances, Awaited: r.Awaited, PortsClosed: r.PortsClosed, ForkOf: r.ForkOf, ForkAuth: r.ForkAuth,
+		ForkKey: r.ForkKey,
 	}
 }
 

@@ -131,6 +131,25 @@ func (s *Server) Prune(ctx context.Context, names []string) error {
 	return s.run(ctx, s.request("prune", names...), nil, io.Discard)
 }
 
+// PruneAll deletes all data that imports have kept. It sets s.Template itself, and does nothing in an app that isn't a managed
+// database if no import could have worked there, as without a shell, a known engine or its usual variables.
+func (s *Server) PruneAll(ctx context.Context) error {
+	var kept []string
+	err := s.Detect(ctx)
+	if err == nil {
+		kept, err = s.Kept(ctx)
+	}
+
+	_, hasFailed := errors.AsType[commandError](err)
+	switch {
+	case !s.App.IsService() && (hasFailed || errors.Is(err, app.ErrInvalid)):
+		return nil
+	case err != nil || len(kept) == 0:
+		return err
+	}
+	return s.Prune(ctx, kept)
+}
+
 // Export writes all databases and users to an empty directory in the container.
 func (s *Server) Export(ctx context.Context, dir string) error {
 	return s.run(ctx, s.request("export_to", dir), nil, io.Discard)
@@ -148,7 +167,7 @@ func (s *Server) request(function string, args ...string) sessions.Request {
 	engine, _ := files.ReadFile("templates/" + s.Template.Commands)
 	return sessions.Request{
 		Kind:    sessions.KindExec,
-		Command: append([]string{"sh", "-c", `eval "$LATTICE_SCRIPT"`, "sh", function}, args...),
+		Command: append(sessions.DatabaseCommand(function), args...),
 		Env: []string{
 			"LATTICE_SCRIPT=" + string(common) + string(engine) + "connect\n\"$@\"",
 			"LATTICE_APP=" + s.App.Name,

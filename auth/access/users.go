@@ -39,6 +39,7 @@ func (d Directory) Account(name string) app.Account {
 	if name == app.AdminName {
 		admin := app.Account{Principal: app.AdminToken(), BeforeIDs: true}
 		admin.Forks = d.Forks
+		admin.CredentialsSince = d.secrets.AdminSince()
 		return admin
 	}
 	if t, isToken := d.users.FindToken(name); isToken && t.FullName() == name {
@@ -56,16 +57,24 @@ func (d Directory) Resolve(o app.Owner, since time.Time) app.Principal {
 	return o.Principal(d.Account(o.Name), since)
 }
 
+// Accounts returns all users, and the named tokens that work.
+func (d Directory) Accounts() (all []app.Principal) {
+	for _, user := range d.users.List() {
+		all = append(all, d.toCaller(user))
+	}
+	for _, t := range d.users.Tokens() {
+		if who, works := d.Caller(t.FullName()); works {
+			all = append(all, who)
+		}
+	}
+	return all
+}
+
 // EditedProjects returns the projects to which editors, and tokens with their role, are limited.
 func (d Directory) EditedProjects() []string {
 	var all []string
-	for _, user := range d.users.List() {
-		if user.Role == app.RoleEditor {
-			all = append(all, user.Projects...)
-		}
-	}
-	for _, t := range d.users.Tokens() {
-		if who := d.Account(t.FullName()); who.Role == app.RoleEditor {
+	for _, who := range d.Accounts() {
+		if who.Role == app.RoleEditor {
 			all = append(all, who.Projects...)
 		}
 	}
@@ -175,12 +184,7 @@ func (d Directory) UserByToken(token string) (app.Principal, error) {
 	return who, fmt.Errorf("%w: %s has lost access to its projects", app.ErrTokenEnded, t.User)
 }
 
-func (d Directory) UserByName(name string) (app.Principal, bool) {
-	if name == app.AdminName {
-		return app.Principal{}, false
-	}
-	return d.Caller(name)
-}
+func (d Directory) UserByName(name string) (app.Principal, bool) { return d.Caller(name) }
 
 // Invite adds a user with an invitation. An existing user only gets one if they have never logged in, or on request.
 func (d Directory) Invite(r api.InvitationRequest) (api.Invitation, error) {
@@ -191,20 +195,26 @@ func (d Directory) Invite(r api.InvitationRequest) (api.Invitation, error) {
 	case !exists && r.Reset:
 		err = fmt.Errorf("user %.100q %w", r.Name, app.ErrNotFound)
 	case !exists:
-		user, secret, err = d.users.Invite(r.Name, app.Role(cmp.Or(r.Role, r.DefaultRole())), r.Projects)
+		user, secret, err = d.users.Invite(r.Owner, r.Name, app.Role(cmp.Or(r.Role, r.DefaultRole())), r.Projects)
 	case !r.Reset && !userStatus(user).Pending:
 		err = app.Conflict("there is already a user %s: choose another name, or, if they have lost their token and password, "+
 			"run 'ltc user invite %[1]s --reset'", r.Name)
 	case !r.Keeps(userStatus(user)):
 		err = app.Conflict("%s has other rights, which an invitation doesn't change: use 'ltc user update %[1]s' for that", r.Name)
 	default:
-		user, secret, err = d.users.InviteAgain(r.Name)
+		user, secret, err = d.users.InviteAgain(r.Owner, r.Name)
 	}
 	if err != nil {
 		return api.Invitation{}, err
 	}
 	return api.Invitation{UserStatus: userStatus(user), Code: d.fullToken(secret)}, nil
 }
+
+// Invitations returns the invitations that still work.
+func (d Directory) Invitations() []app.Work { return d.users.Invitations() }
+
+// EndInvitation ends a user's invitation.
+func (d Directory) EndInvitation(name string) error { return d.users.EndInvitation(name) }
 
 func (d Directory) Invited(code string) (app.Principal, error) {
 	user, err := d.users.Invited(code)
@@ -222,7 +232,17 @@ func (d Directory) AcceptInvitation(r api.Acceptance) (api.NewUser, error) {
 func (d Directory) NamedTokens() []app.NamedToken { return d.users.Tokens() }
 
 func (d Directory) AddNamedToken(user app.Principal, r api.NamedTokenRequest) (api.NewNamedToken, error) {
-	t := app.NamedToken{Name: r.Name, Role: r.Role, Projects: r.Projects}
+	if r.Previews && len(r.Projects) == 0 {
+		return api.NewNamedToken{}, app.Invalid("a token for previews needs the project that they belong to: add --project")
+	}
+
+	t := app.NamedToken{Name: r.Name, Role: r.Role}
+	for _, project := range r.Projects {
+		if r.Previews {
+			project = app.PreviewsOf(project)
+		}
+		t.Projects = append(t.Projects, project)
+	}
 	if r.TTL != 0 {
 		t.ExpiresAt = time.Now().UTC().Add(time.Duration(r.TTL))
 	}
@@ -238,6 +258,16 @@ func (d Directory) RemoveNamedToken(id string) error { return d.users.RemoveToke
 
 // AdminToken returns the admin token, with the hash of the CA.
 func (d Directory) AdminToken() string { return d.fullToken(d.secrets.Admin()) }
+
+func (d Directory) ReplaceAdminToken() (api.NewUser, error) {
+	secret, err := d.secrets.ReplaceAdmin()
+	if err != nil {
+		return api.NewUser{}, err
+	}
+
+	status := api.UserStatus{ID: app.AdminName, Name: app.AdminName, Role: string(app.RoleAdmin), ChangedAt: d.secrets.AdminSince()}
+	return api.NewUser{UserStatus: status, Token: d.fullToken(secret)}, nil
+}
 
 func (d Directory) toCaller(u auth.User) app.Principal {
 	return app.Principal{ID: u.ID, Name: u.Name, Role: u.Role, Projects: u.Projects, CredentialsSince: u.Changed, Forks: d.Forks}

@@ -230,10 +230,11 @@ you let it reach will take it for the parent. It can't be allowed more than the 
 
 	var change app.ForkChange
 	forkChangeFlags(cmd, &change)
+	cmd.Flags().BoolVar(&change.NewPassword, "new-password", false, "replace the password, and end the visitors' logins")
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		if change == (app.ForkChange{}) {
-			return cmdutil.UsageError(cmd, "nothing to change: use --ttl, --public or --allow")
+			return cmdutil.UsageError(cmd, "nothing to change: use --ttl, --public, --new-password or --allow")
 		}
 		f, err := c.ChangeFork(ctx, args[0], change)
 		if err != nil {

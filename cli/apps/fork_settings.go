@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strconv"
@@ -27,6 +28,7 @@ func newForkSettings(st *cmdutil.Streams) *cobra.Command {
 A scrub command runs in the shell of an app's container, with the parent's code, before any visitor or new
 code sees the data. --scrub, --skip and --allow may be repeated, and replace their lists; none empties one.`,
 		Example: st.Program + " fork settings shop --env STRIPE_KEY=sk_test_123\n" +
+			st.Program + " fork settings shop --secret signing-key=test-signing-key\n" +
 			st.Program + " fork settings shop --scrub 'web=./manage.py anonymize' --skip uploads\n" +
 			st.Program + " fork settings shop --rehearse",
 		Args: cmdutil.RangeArgs(1, 1, "a PARENT project"),
@@ -37,6 +39,8 @@ code sees the data. --scrub, --skip and --allow may be repeated, and replace the
 	env := fl.StringArrayP("env", "e", nil, "give a variable another value in forks, as `NAME=VALUE`; NAME alone takes it from your shell")
 	envFile := fl.String("env-file", "", "read such variables from `FILE`")
 	fl.StringArrayVar(&change.Unset, "unset-env", nil, "let the `VARIABLE` have the parent's value again")
+	fl.StringToStringVar(&change.Secrets, "secret", nil,
+		"give a secret the content of another one of the project in forks, as `NAME=OTHER`; NAME= undoes that")
 	fl.Func("scrub", "scrub the data with `APP=COMMAND`", optionalList(&change.Scrub, cmdutil.ParseAppCommand))
 	fl.Func("skip", "leave `DATA` empty, which is a volume's name or a mounted path",
 		optionalList(&change.Skip, func(text string) (string, error) { return text, nil }))
@@ -87,6 +91,10 @@ func printForkSettings(st *cmdutil.Streams, s app.ForkSettings, out cmdutil.Form
 	if len(commands) == 0 {
 		commands = []string{"nothing"}
 	}
+	var secrets []string
+	for _, name := range slices.Sorted(maps.Keys(s.Secrets)) {
+		secrets = append(secrets, s.Secrets[name]+" for "+name)
+	}
 	rehearsals := "on request"
 	if s.Rehearse {
 		rehearsals = "before each deploy"
@@ -94,6 +102,7 @@ func printForkSettings(st *cmdutil.Streams, s app.ForkSettings, out cmdutil.Form
 
 	var t cmdutil.Table
 	addRows(&t, "Variables", cmp.Or(strings.Join(s.Variables, ", "), "the parent's"))
+	addRows(&t, "Secrets", cmp.Or(strings.Join(secrets, ", "), "the parent's"))
 	addRows(&t, "Scrub", commands...)
 	addRows(&t, "Skip", cmp.Or(strings.Join(s.Skip, ", "), "nothing"))
 	addRows(&t, "Outgoing", rulesText(s.Allow))

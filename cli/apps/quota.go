@@ -39,7 +39,7 @@ of their limits. Under a memory quota, apps and tasks without a limit get the de
 default for that, it gets one of 1G. Images are what the project has pushed, built, pulled and uploaded.
 
 Changes that would exceed a quota are refused, even for admins. Lowering a quota doesn't stop
-running instances.`,
+the project's own instances, but it stops forks that no longer fit.`,
 		Example: st.Program + " project quota shop --memory 4G --instances 20 --volumes 5\n" +
 			st.Program + " project quota shop --instances none\n" +
 			st.Program + " project quota",

@@ -166,9 +166,10 @@ func (b *supportBundle) ask(name string, get func() (any, error)) {
 	}
 }
 
+// add adds a file with v as a viewer would see it, and so without commands, into which passwords may have been filled.
 func (b *supportBundle) add(name string, v any) {
 	var buf bytes.Buffer
-	b.failed(name, cmdutil.AsJSON.Encode(&buf, v))
+	b.failed(name, cmdutil.AsJSON.Encode(&buf, redact.ForViewer(v)))
 	b.files[name] = buf.Bytes()
 }
 

@@ -42,13 +42,15 @@ and LATTICE_TOKEN to the token, and choose the project with LATTICE_PROJECT. No 
 
 The token never has more rights than you, and is at most an editor. It can't manage passwords, SSH keys or
 tokens, and acts as USER/NAME. When it expires or is removed, what it has set up ends as with 'user remove'.`,
-		Example: st.Program + " token add ci --project shop --ttl 90d > ci-token\n" + st.Program + " token add prometheus --role viewer",
-		Args:    cmdutil.RangeArgs(0, 1, "NAME"),
+		Example: st.Program + " token add ci --project shop --ttl 90d > ci-token\n" +
+			st.Program + " token add pull-requests --project shop --previews\n" + st.Program + " token add prometheus --role viewer",
+		Args: cmdutil.RangeArgs(0, 1, "NAME"),
 	}
 
 	join.register(cmd, "never")
 	cmd.Flags().StringArrayVar(&r.Projects, "project", nil, "limit the token to `PROJECT`; may be repeated")
 	cmd.Flags().StringVar((*string)(&r.Role), "role", "", "limit the token to `ROLE`: editor or viewer")
+	cmd.Flags().BoolVar(&r.Previews, "previews", false, "limit the token to the project's previews, which it can deploy and remove")
 	cmd.Flags().StringVar(&r.Name, "name", "", "the same as `NAME`")
 	cmd.Flag("name").Hidden, cmd.Flag("uses").Hidden = true, true
 	cmdutil.AdviseOnFlags(cmd, "d description scope", "name the token: 'ltc token add ci --project PROJECT --ttl 90d'")
@@ -57,7 +59,7 @@ tokens, and acts as USER/NAME. When it expires or is removed, what it has set up
 		r.Name = cmp.Or(strings.Join(args, ""), r.Name)
 		given := cmd.Flags().Changed
 		switch {
-		case r.Name == "" && !given("project") && !given("role"):
+		case r.Name == "" && !given("project") && !given("role") && !r.Previews:
 			if st.Out.TTY {
 				st.Warn("without a name, this is a join token for cells; '%s token add NAME' creates one for CI", st.Program)
 			}
@@ -105,7 +107,7 @@ func addNamedToken(ctx context.Context, st *cmdutil.Streams, r api.NamedTokenReq
 
 	variables := "LATTICE_TARGET=" + addressForOthers(c, info)
 	if len(t.Projects) == 1 {
-		variables += " and LATTICE_PROJECT=" + t.Projects[0]
+		variables += " and LATTICE_PROJECT=" + app.ProjectOfEntry(t.Projects[0])
 	}
 	st.Info("In CI, put it into LATTICE_TOKEN, and set %s.", variables)
 	return nil

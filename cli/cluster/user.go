@@ -275,8 +275,12 @@ func newUserToken(st *cmdutil.Streams) *cobra.Command {
 		Use:   "token NAME",
 		Short: "Replace a user's main token and print the new one",
 		Long: `Replace a user's main token and print the new one. If it is your own, this ltc switches to the new one.
-Named tokens and SSH keys keep working, so look at 'token list' and 'ssh-key list' if the old token was stolen.`,
-		Example: st.Program + " user token ann > ann-token",
+Named tokens and SSH keys keep working, so look at 'token list' and 'ssh-key list' if the old token was stolen.
+
+With the admin token, the name admin replaces that token, ends its invitations, and replaces the passwords
+of forks that it has seen. The machines stay in the cluster, but running builds fail. Install Lattice again on
+each brain to update /etc/lattice/token.`,
+		Example: st.Program + " user token ann > ann-token\n" + st.Program + " user token admin",
 		Args:    cmdutil.RangeArgs(1, 1, "NAME"),
 	}
 
@@ -306,9 +310,10 @@ func newUserRemove(st *cmdutil.Streams) *cobra.Command {
 		Short: "Remove users and end their access",
 		Long: `Remove users, and list what ends and what stays.
 
-Their sessions, SSH keys, tokens, log drains, alert receivers and callbacks end. Deploys from their
-repositories and their automatic updates pause until somebody takes them over. Apps, volumes, schedules and
-backup plans stay with their project or the cluster. A new user with the same name inherits nothing.`,
+Their sessions, SSH keys, tokens, invitations, log drains, alert receivers and callbacks end, and the forks
+whose passwords they have seen get new ones. Deploys from their repositories and their automatic updates pause
+until somebody takes them over. Apps, volumes, schedules and backup plans stay with their project or the
+cluster. A new user with the same name inherits nothing.`,
 		Example: st.Program + " user remove ann --dry-run\n" + st.Program + " user remove ann",
 		Args:    cmdutil.RangeArgs(1, -1, "the name of at least one user"),
 	}
@@ -358,16 +363,16 @@ func removeUser(ctx context.Context, c *client.Client, name string, dryRun bool)
 
 // printWork lists what becomes of the work that a user has lost the rights for.
 func printWork(st *cmdutil.Streams, all []app.Work) {
-	for _, outcome := range []app.Outcome{app.OutcomeEnds, app.OutcomePauses, app.OutcomeStays} {
+	for _, outcome := range []app.Outcome{app.OutcomeEnds, app.OutcomeChanges, app.OutcomePauses, app.OutcomeStays} {
 		for _, w := range all {
 			switch {
 			case w.Outcome != outcome:
 			case w.Owner == app.Owner{}:
-				st.Info("  %-6s  %s, which has no owner but may be theirs: %s", outcome, w, w.Advice())
+				st.Info("  %-7s  %s, which has no owner but may be theirs: %s", outcome, w, w.Advice())
 			case outcome == app.OutcomePauses:
-				st.Info("  %-6s  %s: %s", outcome, w, w.Advice())
+				st.Info("  %-7s  %s: %s", outcome, w, w.Advice())
 			default:
-				st.Info("  %-6s  %s", outcome, w)
+				st.Info("  %-7s  %s", outcome, w)
 			}
 		}
 	}

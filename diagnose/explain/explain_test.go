@@ -132,7 +132,7 @@ func TestSummaries(t *testing.T) {
 			"gets no requests: GET /ready answers 503", "ltc update web --no-readiness"},
 		"HEALTHCHECK": {
 			with(web(app.Instance{
-				State: app.Running, Unready: true, Reason: `not ready: the check "curl x" ended with exit code 127: curl: not found`,
+				State: app.Running, Unready: true, Reason: `not ready: the check's command ended with exit code 127: curl: not found`,
 			}),
 				func(a *app.App) {
 					a.ImageCheck = &app.Check{}

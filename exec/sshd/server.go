@@ -36,6 +36,9 @@ type User struct {
 
 // Config configures a Server. All fields are required.
 type Config struct {
+	// CheckClient, if set, returns why a client's address and port may not connect.
+	CheckClient func(address string) error
+
 	HostKey HostKey
 	Keys    *AuthorizedKeys
 
@@ -121,6 +124,13 @@ func (s *Server) serveConn(ctx context.Context, conn *ratelimit.Conn) {
 
 	c := &clientConn{server: s, addr: conn.RemoteAddr(), listeners: map[string]sessions.Conn{}}
 	_ = conn.SetDeadline(time.Now().Add(loginTimeout)) // never fails for TCP
+	if s.cfg.CheckClient != nil {
+		if err := s.cfg.CheckClient(c.addr.String()); err != nil {
+			fmt.Fprintf(conn, "%v\r\n", err) // RFC 4253 allows text before the version, and 'ssh -v' shows it
+			return
+		}
+	}
+
 	var requests <-chan *ssh.Request
 	var channels <-chan ssh.NewChannel
 	var err error

@@ -22,10 +22,11 @@ func (s buildsAPI) CreateBuild(ctx context.Context, r app.BuildRequest) (app.Tas
 		return app.Task{}, err
 	}
 
+	projects, cells := s.l.sched.RoomForBuild(r.Project)
 	charged := r
 	charged.Project = s.l.sched.Project(r.Project).QuotaOwner()
-	r.PreferredMemoryMB = charged.WithinQuota(s.l.sched.Projects()).PreferredMemoryMB
-	r, err := r.SizedFor(s.l.sched.Cells(), s.l.sched.Tasks())
+	r.PreferredMemoryMB = charged.WithinQuota(projects).PreferredMemoryMB
+	r, err := r.SizedFor(cells, s.l.sched.Tasks())
 	if err != nil {
 		return app.Task{}, err
 	}

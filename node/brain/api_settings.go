@@ -24,7 +24,7 @@ type settingsAPI struct{ l *leader }
 
 func (s settingsAPI) InForce() api.Settings { return s.l.cfg.LiveOptions() }
 
-func (s settingsAPI) Change(changes api.Settings) (next api.Settings, apply func(), err error) {
+func (s settingsAPI) Change(changes api.Settings, client string) (next api.Settings, apply func(), err error) {
 	l := s.l
 	stored, err := state.ReadSettings(l.store)
 	if err != nil {
@@ -34,6 +34,11 @@ func (s settingsAPI) Change(changes api.Settings) (next api.Settings, apply func
 	cfg, changes, err := l.shared.own.ChangeLiveOptions(stored.Cluster, changes)
 	if err != nil {
 		return nil, nil, err
+	}
+
+	if l.checkClient(cfg, client) != nil {
+		ip, _, _ := net.SplitHostPort(client)
+		return nil, nil, app.Invalid("nothing was changed, because this allow list would lock you out: add your address %s to it", ip)
 	}
 
 	_, err = ingress.CertificateSettings(cfg.Router)
@@ -72,8 +77,6 @@ func (s settingsAPI) Certificate(host string) app.HostCertificate {
 
 // openCertificates prepares the ACME settings that all routers get in this term.
 func (l *leader) openCertificates() {
-	l.ingress.SetDashboardHost(l.cfg.Dashboard())
-
 	settings, err := ingress.CertificateSettings(l.cfg.Router)
 	if err != nil {
 		l.log.Error("can't tell the routers how to get certificates: copy the cluster's --acme-ca to this machine", "err", err)

@@ -76,6 +76,14 @@ func (u usersAPI) ChangeUser(ctx context.Context, name string, r api.UserChange,
 	return changed, err
 }
 
+// ReplaceAdminToken first ends what the old token's holders could use to come back, so that a failure leaves a token to try again with.
+func (u usersAPI) ReplaceAdminToken(ctx context.Context) (api.NewUser, error) {
+	if err := u.l.owners.ReleaseSecrets(ctx, app.AdminName); err != nil {
+		return api.NewUser{}, err
+	}
+	return u.Directory.ReplaceAdminToken()
+}
+
 func (u usersAPI) RemoveUser(ctx context.Context, name string) error {
 	return u.l.owners.Change(ctx, name, func() error { return u.Directory.RemoveUser(name) })
 }
@@ -83,6 +91,13 @@ func (u usersAPI) RemoveUser(ctx context.Context, name string) error {
 func (u usersAPI) DryRunRemoveUser(name string) (api.RemovedUser, error) {
 	_, _, err := u.PlanChange(name, api.UserChange{})
 	return api.RemovedUser{Name: name, Work: u.l.owners.Affected(name, app.Account{})}, err
+}
+
+// noteWrongPassword is server.Config.OnWrongPassword.
+func (l *leader) noteWrongPassword(name, ip string) {
+	if _, exists := l.directory.Caller(name); exists {
+		l.failedLogins.Add(name, ip, time.Now())
+	}
 }
 
 // newOwners returns the keeper of all stored work. It needs everything that has some.
@@ -100,6 +115,8 @@ func (l *leader) newOwners() *owners.Keeper {
 			{List: l.alerts.Work, Release: func(_ context.Context, w app.Work) error { return l.alerts.RemoveReceiver(w.Name) }},
 			{List: l.drains.Work, Release: func(ctx context.Context, w app.Work) error { return l.drains.RemoveLogDrain(ctx, w.Name) }},
 			{List: l.sched.TaskWork, Release: l.sched.ReleaseTaskWork},
+			{List: l.directory.Invitations, Release: func(_ context.Context, w app.Work) error { return l.directory.EndInvitation(w.Name) }},
+			{List: l.forks.Work, Release: l.forks.ReleaseWork},
 			{List: l.sched.FollowWork},
 			{List: l.repositories.Work},
 		},

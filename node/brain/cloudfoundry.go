@@ -82,6 +82,10 @@ func (b *brain) servePassedReceptor(w http.ResponseWriter, r *http.Request) {
 
 func (b *brain) serveOwnReceptor(w http.ResponseWriter, r *http.Request, https bool) {
 	if l := b.leader.Load(); l != nil && l.cloudFoundry.Load() != nil && l.store.Confirm(r.Context()) == nil {
+		if err := l.checkClient(l.cfg, r.RemoteAddr); err != nil {
+			http.Error(w, err.Error(), http.StatusForbidden)
+			return
+		}
 		l.cloudFoundry.Load().ServeReceptor(w, r, https)
 		return
 	}

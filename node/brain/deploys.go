@@ -9,7 +9,6 @@ import (
 	"strings"
 	"sync"
 
-	"lattice/api/server"
 	"lattice/app"
 	"lattice/apply"
 	"lattice/node/leader/deploys"
@@ -66,7 +65,7 @@ func (l *leader) serveDeploys(ctx context.Context, api http.Handler) (stop func(
 // deploy would have to wait for the cache that they hold.
 func (l *leader) cancelBuildsOfDeploys(ctx context.Context) {
 	for _, t := range l.sched.Tasks() {
-		if t.Build == nil || t.State == app.Completed || !strings.HasPrefix(t.Build.Source, server.DeploySource) {
+		if t.Build == nil || t.State == app.Completed || !strings.HasPrefix(t.Build.Source, app.DeploySource) {
 			continue
 		}
 		if _, err := l.sched.CancelTask(ctx, t.Name); err != nil && !errors.Is(err, app.ErrConflict) && ctx.Err() == nil {

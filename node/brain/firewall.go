@@ -42,14 +42,24 @@ func (l *leader) admit(ctx context.Context, cell, address string) {
 // admitCells admits the cells whose requests pass through it.
 func (l *leader) admitCells(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 {
-			if id, _, err := l.secrets.Cell(r.TLS.VerifiedChains[0][0]); err == nil {
-				host, _, _ := net.SplitHostPort(r.RemoteAddr)
-				l.admit(r.Context(), id, host)
-			}
+		if id := l.cellOf(r); id != "" {
+			host, _, _ := net.SplitHostPort(r.RemoteAddr)
+			l.admit(r.Context(), id, host)
 		}
 		next.ServeHTTP(w, r)
 	})
+}
+
+// cellOf returns the ID of the enrolled cell whose certificate a request has, or "".
+func (l *leader) cellOf(r *http.Request) string {
+	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 {
+		return ""
+	}
+	id, _, err := l.secrets.Cell(r.TLS.VerifiedChains[0][0])
+	if err != nil {
+		return ""
+	}
+	return id
 }
 
 // firewallNeeds returns the firewall exceptions that the brain needs.

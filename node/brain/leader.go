@@ -106,6 +106,7 @@ type leader struct {
 	cloudFoundry atomic.Pointer[cloudfoundry.Server] // nil: off, or not started yet
 
 	callers         callers
+	failedLogins    auth.FailedLogins
 	connectionCheck connectionCheck
 	standbyProblems sync.Map // []app.Problem by the name of a brain
 	leftOut         []string // see leaveOut; doesn't change once the leader runs
@@ -145,7 +146,7 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 	}
 
 	l.sched, err = scheduler.New(scheduler.Config{
-		Store: l.store, Members: l.cellsForPlans, Domain: cfg.Domain, ReservedHost: l.receptorHost(),
+		Store: l.store, Members: l.cellsForPlans, Domain: cfg.Domain, ReservedHosts: []string{cfg.Dashboard(), l.receptorHost()},
 		RestartGrace: restartGrace, MachineRuns: l.machineRuns, SeenDead: l.seenDead, Log: log.With("part", "scheduler"),
 		RebalanceNewCells: cfg.Rebalance,
 		Brains:            l.brainsForPlans,
@@ -154,6 +155,7 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 		EditedProjects:    l.editedProjects,
 		Rights:            l.directory.Resolve,
 		Forks:             l.directory.Forks,
+		ForkKey:           l.store.SecretsKey().Digest(nil, "logins of forks"),
 		DefaultEgress:     l.defaultEgress,
 		Placement:         placement.Options{Pack: cfg.Pack, MaxStarts: cfg.MaxStarts, MaxStartsPerCell: cfg.MaxStartsPerCell},
 		Overcommit:        cfg.Overcommit,
@@ -168,6 +170,7 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 		return nil, err
 	}
 
+	l.journal.Forks.Store(l.directory.Forks)
 	l.inheritRoutes()
 	l.doubtFormerLeader()
 	l.broker = exec.New(exec.Config{
@@ -361,7 +364,7 @@ func (l *leader) serveAPI(ctx context.Context) error {
 		Events: l.journal, Routes: routesAPI{l}, CellRouters: routersAPI{l}, Doctor: doctorAPI{l}, Log: log, Done: streams,
 		Brains: brainsAPI{l}, Users: usersAPI{l.directory, l}, Logins: l.logins, MetricsHistory: l.history, Web: web.Handler(),
 		Deploys: l.deploys, VolumeFailovers: l.sched.Volumes(), Backups: l.backups, Uploads: l.pushes, Settings: settingsAPI{l},
-		Forks: l.forks, ForkIndex: l.directory.Forks, Previews: l.previews, Drills: l.drills,
+		Forks: l.forks, ForkIndex: l.directory.Forks, Previews: l.previews, Drills: l.drills, OnWrongPassword: l.noteWrongPassword,
 	}))
 	defer l.serveDeploys(ctx, handler)()
 
@@ -393,10 +396,11 @@ func (l *leader) serveAPI(ctx context.Context) error {
 		}
 	}
 
+	handler = l.applyAllowList(l.admitCells(handler))
 	ln, _ := l.peers.Lead()
 	conns := server.NewConnLimiter(l.secrets.CellCount)
 	srv := &http.Server{
-		Handler:           conns.Handler(server.Confirmed(l.term, l.store.Confirm, l.peers.Refuse, l.peers.Handler(l.admitCells(handler)))),
+		Handler:           conns.Handler(server.Confirmed(l.term, l.store.Confirm, l.peers.Refuse, l.peers.Handler(handler))),
 		TLSConfig:         l.apiTLSConfig(),
 		ReadHeaderTimeout: 10 * time.Second,
 		IdleTimeout:       2 * time.Minute,

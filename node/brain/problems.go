@@ -36,6 +36,7 @@ func (l *leader) nodeProblems() []app.Problem {
 	all = append(all, l.followProblems(now)...)
 	all = append(all, l.drills.Problems()...)
 	all = append(all, l.alerts.Problems()...)
+	all = append(all, l.failedLogins.Problems(now)...)
 	all = append(all, l.repositories.Problems(now)...)
 	brains, _ := l.quorum.Brains()
 

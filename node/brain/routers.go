@@ -272,6 +272,7 @@ func (c routersAPI) FollowRoutes(ctx context.Context, cell string, fn func(wire.
 		if whole {
 			told.Domain = l.cfg.Domain
 			told.Certificates = l.certificateSettings
+			told.DashboardURL = l.apiURLAt(l.cfg.Dashboard())
 		}
 		if whole || len(names[changes.Peer]) > 0 {
 			told.Peers = l.sched.NetworkPeers()

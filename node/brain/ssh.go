@@ -142,6 +142,7 @@ func (l *leader) serveSSH(ctx context.Context) error {
 	return sshd.New(sshd.Config{
 		HostKey: *l.ssh.hostKey, Keys: l.ssh.keys, UserByToken: l.sshUserByToken, UserByKey: l.directory.SSHUserByKey,
 		FindTarget: l.sshTarget, Open: l.openSSHSession, Git: l.pushes.Serve, Log: l.log.With("part", "ssh"),
+		CheckClient: func(address string) error { return l.checkClient(l.cfg, address) },
 	}).Serve(ctx, ln)
 }
 

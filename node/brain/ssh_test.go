@@ -20,7 +20,12 @@ func TestSSHTargetsOfLimitedUsers(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	l := &leader{directory: access.New(nil, users, nil)}
+	secrets, err := auth.OpenSecrets(&table.Memory{})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	l := &leader{directory: access.New(secrets, users, nil)}
 	noCells := func() ([]app.Cell, <-chan struct{}) { return nil, nil }
 	if l.sched, err = scheduler.New(scheduler.Config{
 		Store: storetest.Open(t), Members: noCells, RestartGrace: time.Minute, Log: slog.New(slog.DiscardHandler),

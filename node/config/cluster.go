@@ -20,6 +20,7 @@ func clusterOptions() map[string]func(to, from *BrainConfig) {
 	return map[string]func(to, from *BrainConfig){
 		"domain":              func(to, from *BrainConfig) { to.Domain = from.Domain },
 		"dashboard-host":      func(to, from *BrainConfig) { to.DashboardHost = from.DashboardHost },
+		"api-allow":           func(to, from *BrainConfig) { to.APIAllow = from.APIAllow },
 		"certificate-life":    func(to, from *BrainConfig) { to.CertificateLife = from.CertificateLife },
 		"renew-expired":       func(to, from *BrainConfig) { to.RenewExpired = from.RenewExpired },
 		"placement":           func(to, from *BrainConfig) { to.Pack = from.Pack },
@@ -115,9 +116,15 @@ func (b BrainConfig) Dashboard() string { return cmp.Or(b.DashboardHost, "dashbo
 
 // LiveOptions returns the options that can be changed while the cluster runs, by key.
 func (b BrainConfig) LiveOptions() map[string]string {
+	var allowed []string
+	for _, network := range b.APIAllow {
+		allowed = append(allowed, network.String())
+	}
+
 	r := b.Router
 	return map[string]string{
-		"domain": b.Domain, "dashboard-host": b.Dashboard(), "acme-url": r.ACMEURL, "acme-email": r.ACMEEmail, "acme-ca": r.ACMERoots,
+		"api-allow": strings.Join(allowed, ","),
+		"domain":    b.Domain, "dashboard-host": b.Dashboard(), "acme-url": r.ACMEURL, "acme-email": r.ACMEEmail, "acme-ca": r.ACMERoots,
 		"acme-dns": r.ACMEDNS, "acme-dns-credentials": r.ACMEDNSCredentials, "acme-dns-resolver": r.ACMEDNSResolver,
 	}
 }

@@ -49,7 +49,8 @@ type BrainConfig struct {
 	SSH    string // "ip:port" of the SSH server; empty: port 2222 if free; SSHOff: disabled
 	Domain string // apps are served at NAME.Domain
 
-	DashboardHost string // see Dashboard; empty: the default
+	DashboardHost string         // see Dashboard; empty: the default
+	APIAllow      []netip.Prefix // who may connect to the API and SSH ports, besides the cluster's machines; empty: everybody
 
 	Router RouterConfig
 

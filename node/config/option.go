@@ -62,6 +62,8 @@ func mainOptions() []option {
 		{key: "domain", roles: roleBrain | roleUp, defaultValue: "lattice.localhost", usage: "serve apps at NAME.`DOMAIN`"},
 		{key: "dashboard-host", roles: roleBrain | roleUp, defaultValue: "", defaultText: "dashboard.DOMAIN",
 			usage: "serve the dashboard at `HOST`, on the API's port, with your own certificate or one from ACME"},
+		{key: "api-allow", roles: roleBrain | roleUp, defaultValue: "", defaultText: "everybody",
+			usage: "admit only the cluster's machines and these comma-separated `NETWORKS` to the API, the dashboard and SSH"},
 		{key: "network", roles: roleBrain | roleUp, defaultValue: "", defaultText: "a free part of 10.0.0.0/8, chosen at the first start",
 			usage: "private `range` for apps and containers, /8 to /18; it can't be changed later"},
 		{key: "ssh", roles: roleBrain | roleUp, defaultValue: "", defaultText: ":2222 if it is free, otherwise off",

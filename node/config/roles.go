@@ -140,6 +140,13 @@ func (r *reader) brain(common Common) BrainConfig {
 	if host := b.DashboardHost; host != "" && (!isDomain(host) || strings.HasSuffix(host, ".lattice.internal")) { // cells use those names
 		r.invalid("dashboard-host", "%q can't be the dashboard's host name; use one like lattice.example.com", host)
 	}
+	for text := range strings.FieldsFuncSeq(r.text("api-allow"), func(c rune) bool { return c == ',' || c == ' ' }) {
+		network, err := app.ParsePrefix(text)
+		if err != nil {
+			r.invalid("api-allow", "%s", err)
+		}
+		b.APIAllow = append(b.APIAllow, network)
+	}
 	r.otherBrains(&b)
 	r.requireDistinctPorts("api", b.API, "gossip", b.Gossip)
 	r.requireDistinctPorts("api", b.API, "http", b.Router.HTTP)

@@ -74,7 +74,7 @@ func routerOptions() []option {
 		{key: "acme-dns-resolver", roles: roleBrain | roleUp, defaultValue: "", defaultText: "the host's",
 			usage: "`IP[:PORT]` of a name server that sees your zones as the internet does"},
 		{key: "trusted-proxies", roles: roles, defaultValue: []string(nil), usage: "`network` of the proxies or load balancers in front " +
-			"of the router, such as 10.0.0.0/8; only their X-Forwarded-For, -Host, -Proto and Forwarded headers are trusted; may be repeated"},
+			"of the router, such as 10.0.0.0/8; only their forwarding headers, such as X-Forwarded-For, reach apps; may be repeated"},
 		{key: "proxy-protocol", roles: roles, defaultValue: false,
 			usage: "expect a PROXY protocol header (version 1 or 2) on connections from trusted proxies, or on all connections if there are none"},
 		{key: "max-connections", roles: roles, defaultValue: 0, defaultText: "4096 for each GiB of memory, at most 50000",

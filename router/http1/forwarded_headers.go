@@ -43,6 +43,17 @@ func (c *clientConn) appendForwardedHeaders(out []byte) []byte {
 	return append(out, c.server.scheme...)
 }
 
+// appendRealIP appends the header with the client's address.
+func (c *clientConn) appendRealIP(out []byte) []byte {
+	out = append(out, router.RealIPHeader+": "...)
+	if c.trustedPeer {
+		out = c.ClientIP().AppendTo(out)
+	} else {
+		out = append(out, c.peerIP...)
+	}
+	return append(out, "\r\n"...)
+}
+
 // appendHeaderValues appends the values of all headers with this ID, each
 // followed by a comma.
 func (c *clientConn) appendHeaderValues(out []byte, id message.HeaderID) []byte {

@@ -115,11 +115,14 @@ func (c *clientConn) appendRequestHead(out []byte) []byte {
 		}
 
 		switch f.ID {
-		case message.Other, message.UserAgent, message.Referer, message.AppInstance,
-			message.IdempotencyKey, message.Date, message.ContentLength, message.ContentType:
-			if c.req.IsHopByHop(f) {
-				continue
+		case message.Other:
+			value, forward := c.proxyReq.FilterHeader(unsafeString(f.Name), unsafeString(f.Value), c.trustedPeer)
+			if forward && !c.req.IsHopByHop(f) {
+				out = appendField(out, unsafeString(f.Name), value)
 			}
+			continue
+		case message.UserAgent, message.Referer, message.AppInstance,
+			message.IdempotencyKey, message.Date, message.ContentLength, message.ContentType:
 		case message.RequestID:
 			if hasID || len(f.Value) == 0 || len(f.Value) > router.MaxRequestID {
 				continue
@@ -127,6 +130,9 @@ func (c *clientConn) appendRequestHead(out []byte) []byte {
 			hasID = true
 			c.requestID = append(c.requestID[:0], f.Value...)
 		case message.RequestStart:
+			if !c.trustedPeer {
+				continue
+			}
 			hasStart = true
 		case message.Trailer:
 			if !c.req.Chunked {
@@ -148,14 +154,21 @@ func (c *clientConn) appendRequestHead(out []byte) []byte {
 	if trailers {
 		out = append(out, "Te: trailers\r\n"...)
 	}
+	if !rules.Removes([]byte(router.RealIPHeader)) {
+		out = c.appendRealIP(out)
+	}
 	out = rules.AppendTo(out)
 	return c.appendRouterHeaders(out, hasID, hasStart)
 }
 
 func appendHeader(out []byte, f *message.Field) []byte {
-	out = append(out, f.Name...)
+	return appendField(out, unsafeString(f.Name), unsafeString(f.Value))
+}
+
+func appendField(out []byte, name, value string) []byte {
+	out = append(out, name...)
 	out = append(out, ": "...)
-	out = append(out, f.Value...)
+	out = append(out, value...)
 	return append(out, "\r\n"...)
 }
 

@@ -92,9 +92,7 @@ func (c *clientConn) appendResponseHead(out []byte, res *message.Head) []byte {
 // appendPolicyHeaders appends the headers that the route's options add.
 func (c *clientConn) appendPolicyHeaders(out []byte, rules *router.HeaderRules) []byte {
 	out = rules.AppendTo(out)
-	if s := c.proxyReq.StickyCookie(); s != "" {
-		out = append(append(append(out, "Set-Cookie: "...), s...), "\r\n"...)
-	}
+	c.proxyReq.EachAddedHeader(func(name, value string) { out = appendField(out, name, value) })
 	return out
 }
 

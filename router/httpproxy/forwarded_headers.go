@@ -8,7 +8,25 @@ import (
 	"lattice/router"
 )
 
-// setForwardedHeaders sets X-Forwarded-For, -Host, -Proto and Forwarded.
+// filterHeaders removes from out what the app must not get from the client.
+func (r *request) filterHeaders(out http.Header) {
+	trusted := r.Router.IsTrustedProxy(requestHeader{r}.peerIP())
+	for name, values := range out {
+		kept := values[:0]
+		for _, value := range values {
+			if value, forward := r.FilterHeader(name, value, trusted); forward {
+				kept = append(kept, value)
+			}
+		}
+
+		out[name] = kept
+		if len(kept) == 0 {
+			delete(out, name)
+		}
+	}
+}
+
+// setForwardedHeaders sets X-Forwarded-For, -Host, -Proto, Forwarded and X-Real-Ip.
 func (r *request) setForwardedHeaders(in, out *http.Request) {
 	peer := requestHeader{r}.peerIP()
 	scheme := requestScheme(in)
@@ -32,6 +50,7 @@ func (r *request) setForwardedHeaders(in, out *http.Request) {
 		out.Header[name] = []string{strings.Join(append(append([]string(nil), before...), value), ", ")}
 	}
 	add("X-Forwarded-For", forwardedFor, peer.String())
+	add(router.RealIPHeader, nil, requestHeader{r}.ClientIP().String())
 	add("X-Forwarded-Host", nil, host)
 	add("X-Forwarded-Proto", nil, proto)
 	add("Forwarded", forwarded, "for="+router.FormatForwardedNode(peer.String())+`;host="`+in.Host+`";proto=`+scheme)

@@ -49,6 +49,7 @@ func (r *request) rewrite(p *httputil.ProxyRequest) {
 		out.Header.Del("Connection")
 	}
 
+	r.filterHeaders(out.Header)
 	r.setForwardedHeaders(in, out)
 	if out.Header["X-Request-Start"] == nil {
 		out.Header["X-Request-Start"] = []string{strconv.FormatInt(time.Now().UnixMilli(), 10)}
@@ -111,9 +112,7 @@ func (r *request) modifyResponse(res *http.Response) error {
 	r.SetKind(responseKind(res))
 	if r.Policy != nil {
 		r.Policy.ResponseHeaders.Apply(res.Header)
-		if c := r.StickyCookie(); c != "" {
-			res.Header.Add("Set-Cookie", c)
-		}
+		r.EachAddedHeader(res.Header.Add)
 	}
 	if len(res.Trailer) > 0 && r.in.ProtoMajor == 1 { // HTTP/1 only allows trailers in chunked bodies
 		res.Header.Del("Content-Length")

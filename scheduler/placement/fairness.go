@@ -33,8 +33,10 @@ func (p *Planner) waitsForProject(pending pendingInstance) rejection {
 		}
 	}
 
-	if pending.task != nil && pending.task.LimitedBuild && p.builds[project] >= app.MaxProjectBuilds {
-		return rejection{app.CauseTurn, fmt.Sprintf("waiting for its turn: the project %s is running %d builds", project, p.builds[project])}
+	if pending.task != nil && pending.task.LimitedBuild {
+		if group := p.forks.LimitGroup(project); p.builds[group] >= app.MaxProjectBuilds {
+			return rejection{app.CauseTurn, fmt.Sprintf("waiting for its turn: the project %s is running %d builds", group, p.builds[group])}
+		}
 	}
 	if n := p.capacity.startingByProject[project]; p.extraStarts > 0 && n >= p.extraStarts {
 		return rejection{app.CauseTurn, "waiting for its turn: the limit for starts is reached, and in its project " +
@@ -50,7 +52,7 @@ func (p *Planner) countForProject(pending pendingInstance) {
 		h.Instances = h.Instances - 1
 	}
 	if pending.task != nil && pending.task.LimitedBuild {
-		p.builds[pending.project()]++
+		p.builds[p.forks.LimitGroup(pending.project())]++
 	}
 }
 
@@ -63,12 +65,15 @@ func (o Options) guaranteedStarts() int {
 	return max(1, slices.Min(limits)/8)
 }
 
-// reject records that an instance or task gets no cell, unless placeExtraStarts may still find one.
+// reject records that an instance or task gets no cell, unless placeExtraStarts or placeOverForks may still find one.
 func (p *Planner) reject(pending pendingInstance, r rejection) {
+	isFirstAttempt := p.extraStarts == 0 && !p.isOverForks
 	switch {
-	case p.extraStarts == 0 && p.capacity.startingByProject[pending.project()] < p.capacity.guaranteedStarts() &&
+	case isFirstAttempt && p.capacity.startingByProject[pending.project()] < p.capacity.guaranteedStarts() &&
 		(r.cause == app.CauseTurn || r.cause == app.CauseNetwork):
 		p.postponed = append(p.postponed, pending)
+	case p.mayTakeForksRoom(pending, r):
+		p.crowdedOut = append(p.crowdedOut, pending)
 	case pending.task != nil:
 		p.decision.Unplaceable = append(p.decision.Unplaceable, app.Unplaceable{Task: pending.task.Name, Cause: r.cause, Reason: r.reason})
 	default:
@@ -90,12 +95,18 @@ func (p *Planner) placeExtraStarts() {
 	p.extraStarts = usual.guaranteedStarts()
 	p.capacity.MaxStarts = 2 * usual.MaxStarts
 	p.capacity.MaxStartsPerCell = 2 * usual.MaxStartsPerCell
+	p.placeAgain(p.postponed)
+	p.extraStarts = 0
+}
+
+// placeAgain is another attempt for instances and tasks, after cells have become better.
+func (p *Planner) placeAgain(all []pendingInstance) {
 	p.capacity.invalidate()
 	clear(p.reasonCache)
 	var instances []pendingInstance
 	var tasks []*Task
 
-	for _, pending := range p.postponed {
+	for _, pending := range all {
 		if pending.task != nil {
 			tasks = append(tasks, pending.task)
 		} else {

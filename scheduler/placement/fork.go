@@ -85,19 +85,3 @@ func (g VolumeGroup) FullCopyTarget() (string, error) {
 
 // SetForks sets which projects are forks. The Planner retains the index.
 func (p *Planner) SetForks(forks *app.ForkIndex) { p.forks = forks }
-
-// takenByForks returns how much more a cell would have free without the instances of forks. After a failover, a crowded cell is better
-// than an app that stays down.
-func (p *Planner) takenByForks(cell *cellCapacity) resourceVector {
-	var taken app.Resources
-	for _, state := range p.apps {
-		for i, on := range state.cells {
-			if on == cell && p.forks.Parent(state.project) != "" {
-				taken.Add(state.reserved[i], 1)
-			}
-		}
-	}
-
-	taken.MemoryMB -= max(0, cell.Used.MemoryMB-cell.Capacity.MemoryMB) // see freeMemoryMB
-	return toVector(taken)
-}

@@ -51,6 +51,10 @@ type planState struct {
 	builds       map[string]int             // tasks with LimitedBuild that have a cell, by project
 	postponed    []pendingInstance          // for placeExtraStarts
 	extraStarts  int                        // during placeExtraStarts, how many instances a project may have starting; else 0
+
+	crowdedOut      []pendingInstance               // for placeOverForks
+	isOverForks     bool                            // placeOverForks has begun
+	reservedByForks map[*cellCapacity]app.Resources // cached by forkReservations
 }
 
 // A pendingInstance needs a cell.
@@ -261,6 +265,7 @@ func (p *Planner) Plan(tasks []Task) Decision {
 	p.place(guests)
 	p.place(p.startableReplacements())
 	p.placeExtraStarts()
+	p.placeOverForks()
 	p.capacity.releasePlan()
 
 	for _, state := range apps {
@@ -359,6 +364,9 @@ func (p *Planner) selectCell(pending pendingInstance) (*cellCapacity, rejection)
 	affinity := p.pathAffinity(pending.spec, pending.index)
 	cell, r := p.selectByAffinity(pending, affinity)
 	if cell == nil {
+		return nil, r
+	}
+	if r := p.noContainerForFork(pending, cell); r != (rejection{}) {
 		return nil, r
 	}
 	if h, lacks := affinity.Missing(cell.Cell); lacks {

@@ -23,7 +23,7 @@ func (p *Planner) reserveTasks(tasks []Task) []*Task {
 			p.capacity.reserveForPlan(reservation{
 				cell: p.capacity.byID[t.Cell], project: app.ProjectOf(t.Name), resources: need, starting: t.Starting, task: true,
 			})
-			p.builds[app.ProjectOf(t.Name)] += toInt(t.LimitedBuild)
+			p.builds[p.forks.LimitGroup(app.ProjectOf(t.Name))] += toInt(t.LimitedBuild)
 		}
 	}
 

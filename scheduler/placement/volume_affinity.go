@@ -55,7 +55,6 @@ func (p *Planner) SetHeldVolumes(why map[app.VolumeKey]string) {
 type VolumeNote struct {
 	Copied      bool // other cells have copies
 	FailingOver bool
-	FailedOver  bool   // and some of its users have had no place since
 	Leaving     bool   // a drain is going to move the volume
 	Stuck       string // why a drain can't move the volume
 }
@@ -210,8 +209,6 @@ func (p *Planner) cellWithVolume(pending pendingInstance, volume app.VolumeKey) 
 				volume, cell, volume, cell),
 		}
 	case p.capacity.fits(target, pending.oldCell, p.predecessorResources(pending, target)):
-		return target, rejection{}
-	case p.volumeNotes[volume].FailedOver && p.capacity.fits(target, pending.oldCell, p.takenByForks(target)):
 		return target, rejection{}
 	}
 

@@ -295,7 +295,7 @@ func (s *State) volumeNotes() map[app.VolumeKey]placement.VolumeNote {
 	notes := map[app.VolumeKey]placement.VolumeNote{}
 	for id := range s.groups() {
 		if v := s.records[id]; len(v.Copies)+len(v.Handover.FormerCopies) > 0 || len(s.reported[id]) > 1 || v.Cell == app.UnknownCell {
-			notes[v.VolumeKey] = placement.VolumeNote{Copied: s.isManaged(v), FailingOver: v.Fence != 0, FailedOver: v.Handover.Unplaced}
+			notes[v.VolumeKey] = placement.VolumeNote{Copied: s.isManaged(v), FailingOver: v.Fence != 0}
 		}
 	}
 

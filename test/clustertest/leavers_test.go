@@ -43,6 +43,8 @@ func setUpWork(t *testing.T, c *clustertest.Cluster, who caller) {
 		`POST /tasks {"name": "job.shop", ` + task + `}`,
 		`POST /schedules {"name": "yearly.shop", "cron": "@yearly", "task": {` + task + `}}`,
 		`POST /apps {"name": "tool.shop", "image": "cluster/shop/web", "follow": {"tags": "tag"}}`,
+		`POST /invitations {"name": "bob"}`,
+		`POST /projects/shop/forks {"name": "staging", "source": {"empty": true}}`,
 		`PUT /projects/shop/follow {"tags": "tag"}`,
 	} {
 		words := strings.SplitN(line, " ", 3)
@@ -80,7 +82,7 @@ func TestUserLeaves(t *testing.T) {
 	setUpWork(t, c, addAdmin(t, c, "ann"))
 	demotion := api.UserChange{Rights: &api.UserRights{Role: "editor", Projects: []string{"shop"}}}
 	ofAdmins := []app.WorkKind{
-		app.WorkJoinToken, app.WorkLogDrain, app.WorkReceiver, app.WorkCallback, app.WorkSchedule, app.WorkScheduleCallback,
+		app.WorkJoinToken, app.WorkLogDrain, app.WorkReceiver, app.WorkCallback, app.WorkSchedule, app.WorkScheduleCallback, app.WorkInvitation,
 	}
 
 	expectWork(t, "a new token", must(c.ChangeUser(ctx, "ann", api.UserChange{}))(t).Work)

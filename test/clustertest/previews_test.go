@@ -180,7 +180,8 @@ func TestPreviewsFromCI(t *testing.T) {
 	t.Parallel()
 	c := clustertest.NewWithCell(t)
 	ctx := t.Context()
-	ci := addUser(t, c, "editor", "shop")
+	token := api.NamedTokenRequest{Name: "ci", Projects: []string{"shop"}, Previews: true}
+	ci := c.ClientWithToken(must(addUser(t, c, "editor", "shop").AddNamedToken(ctx, token))(t).Token)
 	must(0, c.PushImage("cluster/shop/web", c.Ready.Token))(t)
 	file := shopFile("1") + "    depends_on: {migrate: {condition: service_completed_successfully}}\n" +
 		"  migrate: {image: cluster/shop/web, command: [exit, '0']}\n"
@@ -192,7 +193,7 @@ func TestPreviewsFromCI(t *testing.T) {
 		p := must(ci.ProvidePreview(ctx, "shop", app.PreviewRequest{Branch: "pr", NeedsApps: files == nil}))(t)
 		must(ci.AwaitFork(ctx, p.Fork, ignoreStep))(t)
 		upload := api.DeployUpload{Name: p.Fork + "/" + p.Set, Branch: "pr", Images: images, NoFiles: files == nil}
-		expectDeploy(t, ci.Client, must(ci.UploadDeploy(ctx, upload, tarOf(files...)))(t), app.DeploySucceeded, "")
+		expectDeploy(t, ci, must(ci.UploadDeploy(ctx, upload, tarOf(files...)))(t), app.DeploySucceeded, "")
 
 		for name, image := range images {
 			if got := c.Status(name + "." + p.Fork).App.Digest; got != must(c.ImageTags(ctx, "shop", image))(t)[0].Digest {

@@ -56,7 +56,7 @@ func TestHealthchecks(t *testing.T) {
 
 	before := h.status("slow").Instances[0].GUID
 	h.lattice("update", "slow", "--image", "cluster/nocurl", "--timeout", "5s")
-	const verdict = `the check "curl -f http://localhost:8080/" ended with exit code 127: /bin/sh: curl: not found`
+	const verdict = `the check's command ended with exit code 127: /bin/sh: curl: not found`
 	eventually(t, long, "explain says what's wrong", func() string {
 		s := h.explain("slow")
 		if !s.Healthy && strings.Contains(s.Summary, verdict) && strings.Contains(s.Suggestions[1].Command, "--no-readiness") {

@@ -25,7 +25,7 @@ func (r *run) canFork(variant string) bool {
 	switch variant {
 	case "create", "rehearse":
 		return true
-	case "remove":
+	case "remove", "password":
 		return r.fork.name != ""
 	}
 
@@ -59,6 +59,8 @@ func (r *run) useFork(variant string) error {
 	case "refresh":
 		r.fork.marked = mark
 		err = r.sh("ltc fork refresh %s --yes", r.fork.name)
+	case "password":
+		err = r.sh("ltc fork update %s --new-password", r.fork.name)
 	case "deploy":
 		r.written = r.source.file()
 		err = r.sh("cat >%s <<EOF\n%sEOF\nltc apply -f %[1]s --project %[3]s --set %[3]s --force", r.source.fileName(), r.written, r.fork.name)

@@ -40,7 +40,12 @@ func operations() []operation {
 		{name: "by-hand", variants: []string{"domain", "memory"}, do: (*run).setByHand},
 		{name: "convert", variants: []string{"volume", "mount"}, possible: (*run).canConvert, do: (*run).convert},
 		{name: "database", variants: strings.Fields("bind import upgrade rollback"), possible: (*run).canUseDatabase, do: (*run).useDatabase},
-		{name: "fork", variants: strings.Fields("create refresh deploy remove rehearse"), possible: (*run).canFork, do: (*run).useFork},
+		{
+			name:     "fork",
+			variants: strings.Fields("create refresh deploy remove rehearse password"),
+			possible: (*run).canFork,
+			do:       (*run).useFork,
+		},
 		{name: "run-as", do: (*run).runAsService},
 		{name: "protect", variants: []string{"password", "allow-list"}, do: (*run).protect},
 		{name: "scale", do: (*run).scale},
@@ -178,7 +183,8 @@ func (r *run) importVolume(string) error {
 
 // changeSettings makes the leader start its work again.
 func (r *run) changeSettings(string) error {
-	return r.sh("ltc cluster set --dashboard-host dashboard%d.example.com", r.nextNumber())
+	n := r.nextNumber()
+	return r.sh("ltc cluster set --dashboard-host dashboard%d.example.com --api-allow 10.99.0.0/24,192.0.2.%d", n, n%256)
 }
 
 func (r *run) canRollBack(what string) bool {

@@ -143,21 +143,18 @@ func (p *Prober) probeCommand(ctx context.Context, guid string, c app.Check) err
 		code, output, err = p.runtime.ExecSync(ctx, guid, []string{cells.HelperPath, "shell", c.Command})
 	}
 
-	command := truncate(strings.Join(strings.Fields(c.CommandLine()), " "), maxShownCommand)
+	// The errors leave the command out: viewers read them, and a password may have been filled into it.
 	if err != nil {
-		return fmt.Errorf("the check %q: %s", command, strings.TrimPrefix(shortError(err), cells.ErrCommand.Error()+": "))
+		return fmt.Errorf("the check's command: %s", strings.TrimPrefix(shortError(err), cells.ErrCommand.Error()+": "))
 	}
 	if code != 0 {
-		return fmt.Errorf("the check %q ended with exit code %d: %s", command, code, cmp.Or(LastLine(output), "no output"))
+		return fmt.Errorf("the check's command ended with exit code %d: %s", code, cmp.Or(LastLine(output), "no output"))
 	}
 	return nil
 }
 
-// Longest texts in the error of a command, in bytes.
-const (
-	maxShownCommand = 200
-	maxShownOutput  = 300
-)
+// maxShownOutput is the longest output in the error of a command, in bytes.
+const maxShownOutput = 300
 
 // LastLine returns the last line with text, which usually has the reason. What a progress bar has
 // overwritten isn't part of it.

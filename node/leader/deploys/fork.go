@@ -66,9 +66,10 @@ func (r *Runner) withProvided(project string, vars app.ProjectVariables) app.Pro
 	return provided.Add(vars, r.project(project), apps, r.cfg.DomainURL())
 }
 
-// Fork gives the new fork p, whose apps exist, its parent's variables and current releases. It deploys the sources that use values or
-// URLs again, for the user of ctx, and keeps no release with the parent's values. changed reports whether any variable differs.
-func (r *Runner) Fork(ctx context.Context, p app.Project, values map[string]string) (changed bool, err error) {
+// Fork gives the new fork p, whose apps exist, its parent's variables and current releases, with values and other replacements. It
+// deploys the sources that use these or URLs again, for the user of ctx, and keeps no release with the parent's values. changed
+// reports whether any variable differs.
+func (r *Runner) Fork(ctx context.Context, p app.Project, values map[string]string, others fork.Replacements) (changed bool, err error) {
 	var vars app.ProjectVariables
 	var current []Release
 	if !p.Fork.Source.Empty {
@@ -81,7 +82,7 @@ func (r *Runner) Fork(ctx context.Context, p app.Project, values map[string]stri
 	}
 
 	who := app.PrincipalFromContext(ctx)
-	vars = forkVariables(p, vars, values)
+	vars = others.Variables(p, vars)
 	for name, value := range values {
 		vars.Values[name] = app.Variable{Name: name, Value: value, User: who.Name, UserID: who.ID, UpdatedAt: p.Fork.CreatedAt, OfFork: true}
 		delete(vars.Removed, name)
@@ -102,20 +103,6 @@ func (r *Runner) Fork(ctx context.Context, p app.Project, values map[string]stri
 		}
 	}
 	return changed || len(values) > 0, err
-}
-
-// forkVariables returns the parent's variables for the fork p, without the remembered values of those that differ.
-func forkVariables(p app.Project, parent app.ProjectVariables, differing map[string]string) app.ProjectVariables {
-	vars := parent.Clone()
-	clear(vars.Remembered)
-	for set, remembered := range parent.Clone().Remembered {
-		remembered.Values = slices.DeleteFunc(remembered.Values, func(v app.Variable) bool {
-			_, differs := differing[v.Name]
-			return differs
-		})
-		vars.Remembered[fork.SetName(p, set)] = remembered
-	}
-	return vars
 }
 
 // forkRelease records a release of the parent as the first of its set in the fork p.

@@ -289,7 +289,7 @@ func (p *project) latestVersion(ctx context.Context, a *app.App, f app.Follow, r
 		rejected: lastRejected(a, p.services(a)), restricted: !rights.IsAdmin(), limited: !rights.HasAllProjects(), isService: a.IsService(),
 	}
 	if repo, own := app.ClusterRepo(a.Image); own {
-		q.mayPull = rights.MayPull(repo)
+		q.mayPull = rights.MayPull(repo, p.Images.ImageOwners)
 	}
 	if f.HasPattern() {
 		q.pattern = f.Tags

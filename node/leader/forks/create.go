@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
 	"slices"
 	"time"
@@ -19,11 +20,12 @@ const failedTTL = time.Hour
 
 // An order is what a request to create or refresh a fork has been checked against. The parent may change while the job runs.
 type order struct {
-	project   app.Project // the fork, with the source and the data that it should get
-	parent    app.Project
-	apps      []app.App // of the parent
-	variables map[string]string
-	progress  func(string)
+	project      app.Project // the fork, with the source and the data that it should get
+	parent       app.Project
+	apps         []app.App // of the parent
+	variables    map[string]string
+	replacements fork.Replacements
+	progress     func(string)
 }
 
 // Create implements server.Forks. A fork that couldn't be created keeps only its error, and can be created again.
@@ -34,7 +36,7 @@ func (m *Manager) Create(ctx context.Context, parent string, r app.ForkRequest) 
 		return app.ForkStatus{}, err
 	}
 
-	rec := record{Password: newPassword(), StoreID: m.cfg.StoreID}
+	rec := record{Password: newPassword(), KnownTo: []app.Owner{}, StoreID: m.cfg.StoreID}
 	r.Name = name
 	o, err := m.prepare(ctx, newProject(m.cfg.Scheduler.Project(parent), who, r, rec.Password, time.Now().UTC()))
 	if err == nil {
@@ -86,7 +88,7 @@ func newProject(parent app.Project, who app.Principal, r app.ForkRequest, passwo
 	p.VolumeSettings.SizeMB = parent.VolumeSettings.SizeMB
 	p.Fork = &app.Fork{
 		Parent: parent.Name, Purpose: cmp.Or(r.Purpose, app.ForkManual), Branch: r.Branch, User: who.Name, Source: r.Source,
-		State: app.ForkCreating, CreatedAt: now,
+		State: app.ForkCreating, CreatedAt: now, ReplacedSecrets: slices.Sorted(maps.Keys(parent.Forks.Secrets)),
 	}
 
 	usual := fork.Egress(&app.Egress{Allow: parent.Forks.Allow}, parent.Egress)
@@ -105,9 +107,18 @@ func (m *Manager) prepare(ctx context.Context, p app.Project) (o order, err erro
 	if len(o.apps) == 0 && !p.Fork.Source.Empty {
 		return o, app.Invalid("the project %.100s has no apps to fork: choose one of those in 'ltc project list'", o.parent.Name)
 	}
+	if err := m.checkSecrets(o.parent.Name, o.parent.Forks.Secrets); err != nil {
+		return o, err
+	}
 	if o.variables, err = m.variablesFor(o.parent); err != nil || p.Fork.Source.Empty {
 		return o, err
 	}
+
+	vars, err := m.cfg.Deploys.Variables(o.parent.Name)
+	if err != nil {
+		return o, err
+	}
+	o.replacements = fork.NewReplacements(vars, o.apps, o.variables)
 
 	for _, a := range o.apps {
 		if r := a.Rollout; r != nil && !r.Ended() && r.Strategy == app.Canary {
@@ -224,14 +235,14 @@ func (m *Manager) create(ctx context.Context, o order) error {
 func (m *Manager) copySecrets(ctx context.Context, o order) (leftOut []string, err error) {
 	for _, s := range m.cfg.Scheduler.Secrets() {
 		name := fork.Rename(o.project, s.Name)
-		if name == s.Name || o.project.Fork.Source.Empty {
+		short, _ := app.SplitName(s.Name)
+		if name == s.Name || o.project.Fork.Source.Empty || o.parent.Forks.Secrets[short] != "" {
 			continue
 		}
 
-		stored, err := m.cfg.Scheduler.NewestSecret(s.Name)
-		content, damaged := m.cfg.SecretsKey.Decrypt(stored.Encrypted, s.Name)
-		if err := cmp.Or(err, damaged); err != nil {
-			return nil, fmt.Errorf("read the secret %s: %w", s.Name, err)
+		content, err := m.readSecret(s.Name)
+		if err != nil {
+			return nil, err
 		}
 
 		var spec app.ServiceSpec
@@ -242,14 +253,40 @@ func (m *Manager) copySecrets(ctx context.Context, o order) (leftOut []string, e
 				leftOut = append(leftOut, "the credentials of the outside service "+service)
 			}
 		} else {
-			content = []byte(fork.OwnHosts(o.project, string(content)))
+			content = []byte(fork.OwnHosts(o.project, o.replacements.InText(string(content))))
 		}
 
 		if _, err := m.cfg.Secrets.SetSecret(ctx, name, content, false); err != nil {
 			return nil, fmt.Errorf("copy the secret %s: %w", s.Name, err)
 		}
 	}
-	return leftOut, nil
+	return leftOut, m.replaceSecrets(ctx, o)
+}
+
+// replaceSecrets gives the fork the secrets that differ in forks. Even a preview without data gets them.
+func (m *Manager) replaceSecrets(ctx context.Context, o order) error {
+	for name, other := range o.parent.Forks.Secrets {
+		content, err := m.readSecret(app.JoinName(other, o.parent.Name))
+		if err != nil {
+			return err
+		}
+		if _, err := m.cfg.Secrets.SetSecret(ctx, app.JoinName(name, o.project.Name), content, false); err != nil {
+			return fmt.Errorf("replace the secret %s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+func (m *Manager) readSecret(name string) ([]byte, error) {
+	stored, err := m.cfg.Scheduler.NewestSecret(name)
+	if err != nil {
+		return nil, fmt.Errorf("read the secret %s: %w", name, err)
+	}
+	content, err := m.cfg.SecretsKey.Decrypt(stored.Encrypted, name)
+	if err != nil {
+		return nil, fmt.Errorf("read the secret %s: %w", name, err)
+	}
+	return content, nil
 }
 
 // errNotCopied means that a fork's volumes are as they were.
@@ -295,6 +332,12 @@ func (m *Manager) scrub(ctx context.Context, o order, apps []app.App) error {
 		return fmt.Errorf("start the apps that scrub the data: %w", err)
 	}
 
+	for _, a := range needed {
+		if err := m.pruneImports(ctx, a); err != nil {
+			return fmt.Errorf("delete the data that imports have kept in %s: %w", a.Name, err)
+		}
+	}
+
 	commands := slices.Clone(o.scrubCommands())
 	for _, a := range needed { // a database may only have the result in memory
 		short, _ := app.SplitName(a.Name)
@@ -325,7 +368,7 @@ func (m *Manager) copyReleases(ctx context.Context, o order) error {
 	if len(o.variables) > 0 {
 		o.progress("Setting the variables")
 	}
-	if changed, err := m.cfg.Deploys.Fork(ctx, o.project, o.variables); err != nil || !changed {
+	if changed, err := m.cfg.Deploys.Fork(ctx, o.project, o.variables, o.replacements); err != nil || !changed {
 		return err
 	}
 	vars, err := m.cfg.Deploys.VariablesFor(app.PrincipalFromContext(ctx), o.project.Name)
@@ -336,7 +379,7 @@ func (m *Manager) copyReleases(ctx context.Context, o order) error {
 	var apps []app.App
 	for _, a := range m.appsIn(o.project.Name) {
 		if !a.IsService() { // its password is in its data
-			a = fork.WithVariables(a, vars.ForkEnv())
+			a = fork.WithVariables(o.replacements.InApp(a), vars.ForkEnv())
 		}
 		apps = append(apps, a)
 	}

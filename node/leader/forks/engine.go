@@ -17,6 +17,7 @@ import (
 	"lattice/app/fork"
 	"lattice/app/sessions"
 	"lattice/apply"
+	"lattice/apply/database"
 	"lattice/internal/printable"
 	"lattice/internal/tail"
 	"lattice/scheduler"
@@ -140,13 +141,36 @@ func (m *Manager) Exec(ctx context.Context, name string, c app.AppCommand) error
 	return nil
 }
 
-func (m *Manager) execIn(ctx context.Context, name string, index int, command []string) error {
+// pruneImports deletes the earlier data that imports have kept in a running database of a fork. A scrub command doesn't know of it.
+func (m *Manager) pruneImports(ctx context.Context, a app.App) error {
+	if len(a.WrittenData(0)) == 0 {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(context.WithValue(ctx, ownWorkKey{}, app.ProjectOf(a.Name)), commandTimeout)
+	defer cancel()
+
+	for index := range max(a.Instances, 1) {
+		open := func(ctx context.Context, r sessions.Request) (sessions.Conn, error) {
+			return m.openSession(ctx, a.Name, index, r)
+		}
+		if err := (&database.Server{App: a, Open: open}).PruneAll(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (m *Manager) openSession(ctx context.Context, name string, index int, r sessions.Request) (sessions.Conn, error) {
 	in, err := m.cfg.Sessions.FindInstance(name, index)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	request := sessions.Request{Kind: sessions.KindExec, Command: command}
-	conn, err := m.cfg.Sessions.Open(ctx, ctx, sessions.Spec{Actor: app.ActorFromContext(ctx), Target: in, Request: request})
+	return m.cfg.Sessions.Open(ctx, ctx, sessions.Spec{Actor: app.ActorFromContext(ctx), Target: in, Request: r})
+}
+
+func (m *Manager) execIn(ctx context.Context, name string, index int, command []string) error {
+	conn, err := m.openSession(ctx, name, index, sessions.Request{Kind: sessions.KindExec, Command: command})
 	if err != nil {
 		return err
 	}

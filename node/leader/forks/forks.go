@@ -7,7 +7,6 @@ package forks
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -17,13 +16,12 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/crypto/bcrypt"
-
 	"lattice/api/server"
 	"lattice/app"
 	"lattice/app/fork"
 	"lattice/internal/keyfile"
 	"lattice/internal/notify"
+	"lattice/internal/printable"
 	"lattice/internal/table"
 	"lattice/node/leader/deploys"
 	"lattice/node/leader/images"
@@ -61,6 +59,7 @@ type Config struct {
 	// CheckPreviews returns an error unless who may give a project these settings.
 	CheckPreviews func(who app.Principal, p app.Project, next app.PreviewSettings) error
 
+	Accounts   func() []app.Principal // returns all users and named tokens
 	ForgetLogs func(name string)
 	Emit       func(app.Event)
 	Log        *slog.Logger
@@ -68,8 +67,9 @@ type Config struct {
 
 // A record has the parts of a fork that only the brain may see.
 type record struct {
-	Password string `json:"password" secret:"value"`
-	StoreID  string `json:"store_id"` // Config.StoreID when the fork's state and expiry were last known to be current
+	Password string      `json:"password" secret:"value"`
+	KnownTo  []app.Owner `json:"known_to"` // who has seen Password; nil if the record is older than this field
+	StoreID  string      `json:"store_id"` // Config.StoreID when the fork's state and expiry were last known to be current
 
 	Complete bool   `json:"complete,omitempty"` // the fork has been created, so it may have data of its own
 	Saved    *saved `json:"saved,omitempty"`    // until a refresh has succeeded
@@ -125,14 +125,16 @@ func (m *Manager) Get(ctx context.Context, name string) (app.ForkStatus, error) 
 
 	s := m.status(p, m.statusesIn(name))
 	who := app.PrincipalFromContext(ctx)
-	if cmp.Or(who.CheckEdit(name), fork.CheckAccess(who, m.parentOf(p), p.Fork.Data)) != nil {
+	if !m.mayEnter(who, p) {
 		return s, nil
 	}
 
-	rec, _ := m.records.Get(name)
 	if !s.Public {
-		s.Password = rec.Password
+		if s.Password, err = m.showPassword(who, name); err != nil {
+			s.Notes = append(slices.Clip(s.Notes), fmt.Sprintf("the password can't be shown until Lattice can record who has seen it: %v", err))
+		}
 	}
+	rec, _ := m.records.Get(name)
 	if s.Error != "" {
 		s.Error = cmp.Or(rec.Error, s.Error)
 	}
@@ -277,6 +279,11 @@ func (m *Manager) Change(ctx context.Context, name string, c app.ForkChange) (ap
 	if _, err := m.edit(name, func(p *app.Project) { applyChange(p, c, rec.Password, time.Now()) }); err != nil {
 		return app.ForkStatus{}, err
 	}
+	if c.NewPassword {
+		if err := m.replacePassword(name); err != nil {
+			return app.ForkStatus{}, err
+		}
+	}
 	return m.Get(ctx, name)
 }
 
@@ -308,13 +315,10 @@ func applyChange(p *app.Project, c app.ForkChange, password string, now time.Tim
 		return
 	}
 	p.Fork.BasicAuth = nil
-	if !*c.Public { // the password is short enough for bcrypt, and too random to need a higher cost
-		hash, _ := bcrypt.GenerateFromPassword([]byte(password), bcrypt.MinCost)
-		p.Fork.BasicAuth = []string{app.ForkUser + ":" + string(hash)}
+	if !*c.Public {
+		p.Fork.BasicAuth = basicAuth(password)
 	}
 }
-
-func newPassword() string { return strings.ToLower(rand.Text()) }
 
 // ChangeSettings implements server.Forks.
 func (m *Manager) ChangeSettings(ctx context.Context, project string, c app.ForkSettingsChange) (app.ForkSettings, error) {
@@ -361,6 +365,9 @@ func (m *Manager) checkSettings(who app.Principal, p app.Project, c app.ForkSett
 	if c.Skip != nil {
 		err = cmp.Or(err, fork.CheckSkipNames(p.Name, m.appsIn(p.Name), *c.Skip))
 	}
+	if c.Secrets != nil {
+		err = cmp.Or(err, m.checkSecrets(p.Name, c.Apply(p.Forks).Secrets))
+	}
 	if c.Previews != nil {
 		err = cmp.Or(err, m.cfg.CheckPreviews(who, p, *c.Previews))
 	}
@@ -369,6 +376,22 @@ func (m *Manager) checkSettings(who app.Principal, p app.Project, c app.ForkSett
 	p.Forks = c.Apply(p.Forks)
 	data := m.DataOf(p)
 	return cmp.Or(who.CheckEdit(p.Name), err, fork.CheckAccess(who, p, data))
+}
+
+// checkSecrets returns an ErrInvalid unless the parent has all secrets in app.ForkSettings.Secrets. After a typing error or a rename,
+// forks would get the real secret in silence.
+func (m *Manager) checkSecrets(parent string, replacements map[string]string) error {
+	for _, name := range slices.Sorted(maps.Keys(replacements)) {
+		for _, needed := range []string{name, replacements[name]} {
+			full := app.JoinName(needed, parent)
+			_, isService := app.SecretService(full)
+			if _, err := m.cfg.Scheduler.NewestSecret(full); err != nil || isService || app.ProjectOf(full) != parent {
+				return app.Invalid("%s has no secret %.100q, which its forks need: add it with 'ltc secret set NAME --project %[1]s', "+
+					"or undo the setting with 'ltc fork settings %[1]s --secret %[3]s='", parent, needed, printable.Line(name))
+			}
+		}
+	}
+	return nil
 }
 
 // variablesFor returns the values that variables have in the forks of parent.

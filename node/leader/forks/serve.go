@@ -50,6 +50,7 @@ func (m *Manager) Serve(ctx context.Context, api http.Handler) {
 
 	for backoff.Sleep(ctx, sweepInterval) {
 		m.sweep(ctx)
+		m.keepWithinQuotas(ctx)
 	}
 
 	m.requests.Lock() // no job begins after this
@@ -91,6 +92,10 @@ func (m *Manager) sweep(ctx context.Context) {
 		var err error
 		rec, hasRecord := m.records.Get(p.Name)
 		isRemoving := p.Fork.State == app.ForkRemoving
+		if hasRecord && rec.KnownTo == nil && !isRemoving {
+			err = m.assumeKnown(p)
+		}
+
 		switch {
 		case busy[p.Name] != nil:
 		case rec.StoreID != m.cfg.StoreID && (hasRecord || !isRemoving):

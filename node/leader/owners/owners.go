@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -75,7 +76,9 @@ func (k *Keeper) Affected(name string, after app.Account) []app.Work {
 			affected = append(affected, w)
 		}
 	}
-	return affected
+
+	// A password is only replaced once, even if the user and their tokens have all seen it.
+	return slices.CompactFunc(affected, func(a, b app.Work) bool { return a.Outcome == app.OutcomeChanges && a.String() == b.String() })
 }
 
 // Change calls change, which adds, changes or removes a user or one of their tokens, and then releases the work that
@@ -89,6 +92,23 @@ func (k *Keeper) Change(ctx context.Context, name string, change func() error) e
 	}
 	if err := k.release(ctx, func(w app.Work) bool { return app.UserOf(w.Owner.Name) == name }); err != nil {
 		return fmt.Errorf("the user %s was changed, but Lattice has yet to end some of their work, and tries again every minute: %w", name, err)
+	}
+	return nil
+}
+
+// ReleaseSecrets ends the invitations and replaces the passwords that a user has seen, although the user keeps their rights.
+func (k *Keeper) ReleaseSecrets(ctx context.Context, name string) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+
+	for w, source := range k.all {
+		isSecret := w.Kind == app.WorkInvitation || w.Kind == app.WorkForkPassword
+		if !isSecret || w.Owner.Name != name {
+			continue
+		}
+		if err := source.Release(ctx, w); err != nil && !errors.Is(err, app.ErrNotFound) {
+			return fmt.Errorf("%s: %w", w, err)
+		}
 	}
 	return nil
 }
@@ -129,8 +149,11 @@ func (k *Keeper) release(ctx context.Context, selected func(app.Work) bool) erro
 		}
 
 		result := "has ended"
-		if w.Outcome == app.OutcomeStays {
+		switch w.Outcome {
+		case app.OutcomeStays:
 			result = "now belongs to its project"
+		case app.OutcomeChanges:
+			result = "was replaced"
 		}
 		k.Emit(app.Event{
 			Kind: app.EventAudit + ".released", Index: app.NoIndex, Actor: app.ActorFromContext(ctx),

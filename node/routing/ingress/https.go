@@ -67,9 +67,6 @@ func (in *Ingress) SetCertificateSettings(s wire.CertificateSettings) {
 	in.https.certs.SetACME(in.acmeConfig(s))
 }
 
-// SetDashboardHost names the host that gets a certificate from ACME although it has no route.
-func (in *Ingress) SetDashboardHost(host string) { in.dashboardHost.Store(host) }
-
 // TrustedCertificate returns the certificate for a connection from the user's files or from ACME, or nil.
 func (in *Ingress) TrustedCertificate(hello *tls.ClientHelloInfo) *tls.Certificate {
 	if in.https.certs == nil {
@@ -169,7 +166,7 @@ func (in *Ingress) clusterDomain() string {
 }
 
 func (in *Ingress) hasRoute(host string) bool {
-	isOwn := in.Router.IsOwnHost(host) || host == in.dashboardHost.Load()
+	isOwn := in.Router.IsOwnHost(host) || in.Router.IsDashboardHost(host)
 	return in.Router.HasHost(host) || isOwn || (strings.HasPrefix(host, "*.") && len(in.Router.AppsOf(host)) > 0)
 }
 

@@ -56,8 +56,6 @@ type Ingress struct {
 	https     httpsPort
 	domain    atomic.Value // of the latest table, a string
 
-	dashboardHost atomic.Value // a string
-
 	httpLn, metricsLn net.Listener // metricsLn may be nil
 
 	// OnUnreachable is passed to router.Options, and may be nil.
@@ -343,6 +341,14 @@ func (in *Ingress) RouteStatuses() []app.RouteStatus {
 
 // HTTPAddr returns the address of the HTTP port.
 func (in *Ingress) HTTPAddr() net.Addr { return in.httpLn.Addr() }
+
+// MetricsAddr returns where the router serves its metrics, or the zero value if it doesn't.
+func (in *Ingress) MetricsAddr() netip.AddrPort {
+	if in.metricsLn == nil {
+		return netip.AddrPort{}
+	}
+	return in.metricsLn.Addr().(*net.TCPAddr).AddrPort()
+}
 
 // RouterPorts returns the ports for HTTP and HTTPS.
 func (in *Ingress) RouterPorts() router.Ports {

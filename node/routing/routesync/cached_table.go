@@ -51,6 +51,7 @@ func (rs *Sync) loadTable(log *slog.Logger) error {
 
 	if rs.brain != nil { // its own copy of the settings may be newer
 		was.Certificates = nil
+		was.DashboardURL = ""
 	}
 
 	rs.kept = saved.Kept
@@ -101,6 +102,9 @@ func (rs *Sync) saveTable() error {
 	kept := rs.kept
 	rs.mu.Unlock()
 
+	if rs.Ingress != nil {
+		was.DashboardURL = rs.Ingress.Router.DashboardURL()
+	}
 	return atomicfile.WriteJSON(rs.tableFile(), struct {
 		wire.RouteUpdate
 		Kept []cells.KeptAddress `json:"kept,omitempty"`

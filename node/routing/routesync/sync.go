@@ -277,6 +277,9 @@ func (rs *Sync) applyUpdate(r wire.RouteUpdate) {
 	if r.Certificates != nil {
 		rs.setCertificates(r.Certificates)
 	}
+	if rs.Ingress != nil {
+		rs.Ingress.Router.SetDashboardURL(r.DashboardURL)
+	}
 
 	rs.mu.Lock()
 	defer rs.mu.Unlock()

@@ -73,9 +73,10 @@ export function changeFork(fork, done) {
   ask({
     title: `Change ${fork.name}`,
     action: 'Save',
-    form: { ttl: '', allow: fork.allow.join(' '), public: !!fork.public },
+    form: { ttl: '', allow: fork.allow.join(' '), public: !!fork.public, newPassword: false },
     command: (f) =>
-      `ltc fork update ${fork.name}${ttlFlag(f)} ${listFlags('allow', words(f.allow))} --public=${f.public}`,
+      `ltc fork update ${fork.name}${ttlFlag(f)} ${listFlags('allow', words(f.allow))} --public=${f.public}` +
+      (f.newPassword ? ' --new-password' : ''),
     body: (f, set) =>
       html`<${Choice}
           f=${f}
@@ -86,9 +87,11 @@ export function changeFork(fork, done) {
         />
         <${Field} f=${f} s=${set} name="allow" label="Outgoing connections" hint="Such as 192.0.2.7:443" />
         <p>The fork may have its parent's credentials, so whatever it reaches can take it for ${fork.parent}.</p>
-        <${Checkbox} f=${f} s=${set} name="public" label="Let visitors in without a password" />`,
+        <${Checkbox} f=${f} s=${set} name="public" label="Let visitors in without a password" />
+        <${Checkbox} f=${f} s=${set} name="newPassword" label="Replace the password, and log all visitors out" />`,
     run: async (f) => {
-      await call('PATCH', forkPath(fork.name), { ttl: f.ttl || undefined, allow: words(f.allow), public: f.public });
+      const change = { ttl: f.ttl || undefined, allow: words(f.allow), public: f.public, new_password: f.newPassword };
+      await call('PATCH', forkPath(fork.name), change);
       done();
     },
   });

@@ -46,12 +46,13 @@ function Tokens({ show }) {
     ask({
       title: 'Create a token',
       action: 'Create',
-      form: { name: '', projects: '', days: '90', readOnly: false },
+      form: { name: '', projects: '', days: '90', readOnly: false, previews: false },
       command: (f) =>
         [
           `ltc token add ${f.name || 'NAME'}`,
           ...split(f.projects).map((p) => '--project ' + p),
           f.readOnly && '--role viewer',
+          f.previews && '--previews',
           f.days && `--ttl ${f.days}d`,
         ]
           .filter(Boolean)
@@ -74,11 +75,13 @@ function Tokens({ show }) {
             type="number"
             min="1"
           />
-          ${mayChange() && html`<${Checkbox} f=${f} s=${s} name="readOnly" label="Read-only" />`}`,
+          ${mayChange() && html`<${Checkbox} f=${f} s=${s} name="readOnly" label="Read-only" />`}
+          ${mayChange() && html`<${Checkbox} f=${f} s=${s} name="previews" label="Only for previews" />`}`,
       run: async (f) => {
         const ttl = f.days ? `${24 * f.days}h` : undefined;
         const role = f.readOnly ? 'viewer' : undefined;
-        show(await call('POST', '/named-tokens', { name: f.name, role, projects: split(f.projects), ttl }));
+        const request = { name: f.name, role, projects: split(f.projects), ttl, previews: f.previews };
+        show(await call('POST', '/named-tokens', request));
         load();
       },
     });

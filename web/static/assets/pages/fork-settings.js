@@ -10,9 +10,11 @@ import { shell } from '../format.js';
 export const saveForkSettings = (project, change) => call('PATCH', `/projects/${project}/fork-settings`, change);
 
 export function ForkSettings({ project, settings, load }) {
-  const { variables, scrub, skip, allow, rehearse } = settings;
+  const { variables, secrets = {}, scrub, skip, allow, rehearse } = settings;
+  const replaced = Object.entries(secrets).map(([name, other]) => `${other} for ${name}`);
   const rows = [
     ['Variables that differ', variables ? html`<code>${variables.join(', ')}</code>` : 'None'],
+    ['Secrets that differ', replaced.join(', ') || 'None'],
     ['Scrub commands', scrub?.map((c) => html`<div><code>${scriptOf(c)}</code> in ${c.app}</div>`) ?? 'None'],
     ['Skipped data', skip?.join(', ') ?? 'None'],
     ['Outgoing connections', allow?.join(' ') ?? 'None'],

@@ -68,7 +68,12 @@ function AffectedWork({ name, rights }) {
 
   if (plan.error) return html`<p class="muted">${plan.error}</p>`;
   if (!plan.work?.length) return null;
-  const outcomes = { ends: 'ends', pauses: 'pauses until somebody takes it over', stays: 'passes to its project' };
+  const outcomes = {
+    ends: 'ends',
+    changes: 'is replaced',
+    pauses: 'pauses until somebody takes it over',
+    stays: 'passes to its project',
+  };
   return html`<ul>
     ${plan.work.map((w) => html`<li><span class="tag">${w.kind}</span> <b>${w.name}</b> ${outcomes[w.outcome]}</li>`)}
   </ul>`;
