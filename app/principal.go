@@ -252,7 +252,8 @@ func (who Principal) MayPull(name string, owners ImageOwners) bool {
 func (who Principal) ImageRefusal(image, project string) error {
 	if f := who.Forks.fork(project); f != nil && f.Source.Empty {
 		return Forbidden("%s can't use the image %.200s: a preview without data gets nothing that a deploy has built, and nothing that its "+
-			"user can't use: let the branch build it, or have an editor of %s push it as %s%[3]s/NAME", who.Name, image, f.Parent, ClusterImagePrefix)
+			"user can't use: let the branch build it, or have an editor of %s push it as %s%[3]s/NAME",
+			who.Name, image, f.Parent, ClusterImagePrefix)
 	}
 	return Forbidden("%s can't use the image %.200s: of the cluster's images, only those named %s%s/NAME belong to the project",
 		who.Name, image, ClusterImagePrefix, project)

@@ -148,7 +148,7 @@ func TestForkLogin(t *testing.T) {
 
 func TestRouterAnswersPreflightsOfAFork(t *testing.T) {
 	onBothDataPaths(t, func(t *testing.T) {
-		const origin = "https://web-staging.apps.test:8443"
+		const origin = "https://web-staging.apps.test"
 		res, body := newForkSite(t).visit("OPTIONS api-staging",
 			"Origin", origin, "Access-Control-Request-Method", "PUT", "Access-Control-Request-Headers", "authorization")
 

@@ -98,7 +98,8 @@ func (c *forkableShop) testProductionTakesTheRoom() {
 	c.WaitRunning("hog.staging", 1)
 
 	waiting := func(name string, memoryMB int) {
-		must(c.CreateApp(ctx, app.App{Name: name, Spec: app.Spec{Image: clustertest.Image, MemoryMB: memoryMB}, Scale: app.Scale{Instances: 1}}))(t)
+		spec := app.Spec{Image: clustertest.Image, MemoryMB: memoryMB}
+		must(c.CreateApp(ctx, app.App{Name: name, Spec: spec, Scale: app.Scale{Instances: 1}}))(t)
 	}
 	waiting("late.staging", 64)
 	c.Create("web.bank", 1, app.Spec{MemoryMB: free / 2})
@@ -106,7 +107,8 @@ func (c *forkableShop) testProductionTakesTheRoom() {
 	must(0, c.update("web.shop", func(a *app.App) { a.MemoryMB = 128 }))(t)
 	c.Wait("production has its new version", func() bool { return c.Status("web.shop").App.Rollout.State == app.RolloutDone })
 
-	build := must(c.CreateBuild(ctx, app.BuildRequest{Build: app.Build{Image: "cluster/shop/new"}, Project: "shop"}))(t)
+	what := app.Build{Image: "cluster/shop/new", Builder: clustertest.Image}
+	build := must(c.CreateBuild(ctx, app.BuildRequest{Build: what, Project: "shop"}))(t)
 	c.Wait("the build has a cell", func() bool { return must(c.Task(ctx, build.Name))(t).CurrentAttempt() != nil })
 
 	waiting("huge.bank", free)

@@ -56,7 +56,7 @@ func (m *Manager) showPassword(who app.Principal, name string) (password string,
 
 // assumeKnown fills KnownTo in a record that lacks it, with everybody who can see the password now.
 func (m *Manager) assumeKnown(p app.Project) error {
-	known := []app.Owner{app.AdminToken().Owner()}
+	known := []app.Owner{{ID: app.AdminName, Name: app.AdminName}}
 	for _, who := range m.cfg.Accounts() {
 		if m.mayEnter(who, p) {
 			known = append(known, who.Owner())
