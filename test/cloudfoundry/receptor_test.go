@@ -113,8 +113,9 @@ func TestReceptor(t *testing.T) {
 	} {
 		name := fmt.Sprint("checked", i)
 		p.Create(name, 0, app.Spec{Ports: []int{80}, Check: c.check})
-		expect(viewer, "GET /v1/desired_lrps/"+name, "", 200, c.want)
+		expect(admin, "GET /v1/desired_lrps/"+name, "", 200, c.want)
 	}
+	expect(viewer, "GET /v1/desired_lrps/checked1", "", 200, `"path":"****","args":[]`)
 
 	large := app.App{Name: "large", Spec: app.Spec{Image: clustertest.Image, MemoryMB: 1 << 20}, Scale: app.Scale{Instances: 1}}
 	try(p.CreateApp(t.Context(), large)).or(t)

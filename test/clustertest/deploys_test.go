@@ -148,7 +148,7 @@ volumes: {data: {}}`)
 	common := []string{"compose.yaml", "services: {common: {image: cluster/test, expose: [8080]}}"}
 	deploy(app.DeploySucceeded, "common.shop created.", common...)
 	must(0, c.RemoveApp(ctx, "common.shop", false))(t)
-	expectDeploy(t, editor.Client, beginDeploy(t, editor.Client, common...), app.DeployFailed, "cluster/test can't be used")
+	expectDeploy(t, editor.Client, beginDeploy(t, editor.Client, common...), app.DeployFailed, "can't use the image cluster/test")
 	if d := must(viewer.Deploys(ctx))(t)[0]; d.State != app.DeployFailed || strings.Contains(d.Error, "cluster/test") {
 		t.Errorf("a viewer sees %+v, want a failure without its text", d)
 	}
