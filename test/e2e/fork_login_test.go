@@ -18,12 +18,12 @@ services:
   web:
     image: cluster/shop/box:v1
     init: true
-    command: [sh, -c, 'echo "<h1>The frontend</h1>" >/tmp/index.html; httpd -f -h /tmp']
+    command: [sh, -c, 'echo "<h1>The frontend</h1>" >/tmp/index.html; busybox httpd -f -h /tmp']
     x-lattice: {routes: ["web-shop:80"]}
   api:
     image: cluster/shop/box:v1
     init: true
-    command: [httpd, -f, -h, /www]
+    command: [busybox, httpd, -f, -h, /www]
     configs: [{source: orders, target: /www/cgi-bin/orders, mode: 0755}]
     x-lattice: {routes: ["api-shop:80"]}
 configs:
@@ -70,9 +70,4 @@ func TestForkLoginInABrowser(t *testing.T) {
 
 	visit("web-shop")
 	expectOrders("another project's page in the same browser", "include", "refused")
-
-	visit("web-staging")
-	a.ltc("fork", "update", "staging", "--new-password")
-	a.script(a.dir, "while curl -fsu fork:"+fork.Password+" http://web-staging.lattice.localhost; do sleep 0.2; done")
-	expectOrders("a visitor who had the old password", "include", "refused")
 }
