@@ -43,7 +43,7 @@ func (a *account) endInvitation() {
 	a.InvitedBy = app.Owner{}
 }
 
-// Invitations returns the invitations that still work. Whoever has made one can also accept it.
+// Invitations returns the invitations that still work. The admin who created one knows its code.
 func (u *Users) Invitations() (all []app.Work) {
 	for name, a := range u.accounts.Each {
 		if time.Now().Before(a.InvitedUntil) {

@@ -10,7 +10,7 @@ import (
 // Forks count against their parent's quota, but never keep it from the parent. A change outside of forks is checked as if there were
 // none, and ForksOverQuota then names the forks that have to stop.
 
-// A forkCounting says whose usage that of a fork is.
+// A forkCounting says which project a fork's usage counts against.
 type forkCounting bool
 
 const (

@@ -19,8 +19,8 @@ var (
 	variableName = regexp.MustCompile(`\w+`)
 )
 
-// Replacements give a fork its own values in the places where its parent has used those of the variables that differ in forks. A deploy
-// does that for files. This is for what was derived earlier, or copied by hand, such as a URL with a password.
+// Replacements swap the parent's values for the fork's, for each variable that differs in forks. A deploy does that for files.
+// Replacements cover values that were derived earlier or copied by hand, such as a URL with a password.
 // The zero value replaces nothing.
 type Replacements struct {
 	values  map[string]string   // for forks, by name
