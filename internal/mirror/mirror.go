@@ -179,19 +179,13 @@ func (p *pass) dir(ctx context.Context, from, to *safefs.Dir, n *node, rel strin
 	}
 	defer src.Close()
 
-	for {
-		names, err := src.Readdirnames(1024)
-		if errors.Is(err, io.EOF) {
-			break
-		}
-		if err != nil {
-			return p.sourceError(err)
-		}
-
-		for _, name := range names {
-			if err := p.child(ctx, place{from, to, name, path.Join(rel, name), depth}, n); err != nil {
-				return err
-			}
+	names, err := p.list(ctx, src)
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		if err := p.child(ctx, place{from, to, name, path.Join(rel, name), depth}, n); err != nil {
+			return err
 		}
 	}
 
@@ -218,6 +212,29 @@ func (p *pass) dir(ctx context.Context, from, to *safefs.Dir, n *node, rel strin
 	return errors.Join(context.Cause(ctx), copyAttributes(place{from: from, to: to, name: "."}, info, src, dst))
 }
 
+// list returns the names in a directory of the source, and counts them against MaxFiles. The names are all read before any file is
+// copied. Otherwise the listing would grow meanwhile, and an app that creates files faster than we copy them would keep a pass from ending.
+func (p *pass) list(ctx context.Context, dir *os.File) (all []string, err error) {
+	for ctx.Err() == nil {
+		names, err := dir.Readdirnames(1024)
+		if errors.Is(err, io.EOF) {
+			return all, nil
+		}
+		if err != nil {
+			return nil, p.sourceError(err)
+		}
+
+		for _, name := range names {
+			p.files += 1 + len(name)/fileBytes
+		}
+		if p.files > MaxFiles {
+			return nil, ErrTooManyFiles
+		}
+		all = append(all, names...)
+	}
+	return nil, context.Cause(ctx)
+}
+
 // A place is a name in a directory of the source, and in its copy.
 type place struct {
 	from, to *safefs.Dir
@@ -227,10 +244,6 @@ type place struct {
 }
 
 func (p *pass) child(ctx context.Context, at place, parent *node) error {
-	p.files += 1 + len(at.name)/fileBytes
-	if p.files > MaxFiles {
-		return ErrTooManyFiles
-	}
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}

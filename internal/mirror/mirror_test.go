@@ -317,3 +317,30 @@ func TestLongPathsCountTowardsTheLimit(t *testing.T) {
 		t.Errorf("they count as %d files: %v", done.files, err)
 	}
 }
+
+func TestPassEndsWhileFilesAreCreatedFasterThanCopied(t *testing.T) {
+	p := newPair(t)
+	created := 0
+	create := func(n int) {
+		for range n {
+			created++
+			must(t, os.WriteFile(filepath.Join(p.src, fmt.Sprint(created)), nil, 0o600))
+		}
+	}
+	const before = 1500 // more than one read of the directory returns
+	create(before)
+
+	visited := 0
+	p.Skip = func(string, os.FileInfo) bool {
+		visited++
+		if visited <= before {
+			create(2)
+		}
+		return true
+	}
+	_, err := p.run(t.Context(), false)
+	must(t, err)
+	if visited != before {
+		t.Errorf("the pass has visited %d files, although it began with %d", visited, before)
+	}
+}
