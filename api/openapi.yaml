@@ -7903,6 +7903,9 @@ components:
         from:
           description: where the source came from, for display only.
           type: string
+        named:
+          description: '`named` says that the user has chosen the image''s name, as with ''ltc image build''. A common name then stays common, although it may look like the name that a project''s deploy would choose.'
+          type: boolean
         dockerfile:
           description: 'path in the source; empty: `dockerfile`.'
           type: string
@@ -7979,6 +7982,9 @@ components:
         task:
           description: name of the build's task.
           type: string
+        named:
+          description: see `Build.named`.
+          type: boolean
     BuildRequest:
       description: A BuildRequest is a Build with resource limits. Zero values select the defaults.
       type: object
@@ -7990,6 +7996,9 @@ components:
         from:
           description: where the source came from, for display only.
           type: string
+        named:
+          description: '`named` says that the user has chosen the image''s name, as with ''ltc image build''. A common name then stays common, although it may look like the name that a project''s deploy would choose.'
+          type: boolean
         dockerfile:
           description: 'path in the source; empty: `dockerfile`.'
           type: string
@@ -10126,6 +10135,9 @@ components:
           type: string
         asleep:
           description: all of its running instances sleep.
+          type: boolean
+        stopped:
+          description: all of its apps were stopped, by a user or for its parent's quota.
           type: boolean
         public:
           description: its routes have no password.

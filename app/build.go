@@ -45,6 +45,10 @@ type Build struct {
 	Image  string `json:"image"`          // name of the new image: cluster/NAME[:TAG]
 	Source string `json:"from,omitempty"` // where the source came from, for display only
 
+	// Named says that the user has chosen the image's name, as with 'ltc image build'. A common name then stays common, although it may
+	// look like the name that a project's deploy would choose.
+	Named bool `json:"named,omitempty"`
+
 	Dockerfile string            `json:"dockerfile,omitempty"`              // path in the source; empty: Dockerfile
 	Inline     string            `json:"inline,omitempty" secret:"command"` // content of the Dockerfile, in place of a file in the source
 	Target     string            `json:"target,omitempty"`                  // the build stage to stop at; defaults to the last stage
@@ -148,6 +152,7 @@ type BuildInfo struct {
 	Buildpacks bool      `json:"packs,omitempty"` // built with buildpacks: BuiltWith is a builder image
 	Source     string    `json:"from"`            // see Build.Source
 	Task       string    `json:"task"`            // name of the build's task
+	Named      bool      `json:"named,omitempty"` // see Build.Named
 }
 
 // BuiltWith returns the builder image or the path of the Dockerfile.

@@ -173,6 +173,7 @@ type ForkStatus struct {
 	Allow    []EgressRule `json:"allow"`              // the outgoing connections that it may make
 	Waiting  string       `json:"waiting,omitempty"`  // why an instance of a ready fork doesn't run
 	Asleep   bool         `json:"asleep,omitempty"`   // all of its running instances sleep
+	Stopped  bool         `json:"stopped,omitempty"`  // all of its apps were stopped, by a user or for its parent's quota
 
 	Public   bool   `json:"public,omitempty"`   // its routes have no password
 	Password string `json:"password,omitempty"` // for the user "fork"; only for editors, and never in lists

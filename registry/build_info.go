@@ -11,7 +11,14 @@ import (
 // logged and nothing else.
 func (r *Registry) recordBuildInfo(repo, dgst string, by Caller) {
 	b := by.Build
-	how := app.BuildInfo{At: time.Now().UTC(), BuiltWith: b.BuiltWith(), Buildpacks: b.Builder != "", Source: b.Source, Task: by.Name}
+	how := app.BuildInfo{
+		At:         time.Now().UTC(),
+		BuiltWith:  b.BuiltWith(),
+		Buildpacks: b.Builder != "",
+		Source:     b.Source,
+		Task:       by.Name,
+		Named:      b.Named,
+	}
 	if err := r.buildInfo.Put(repo+"@"+dgst, how); err != nil {
 		r.cfg.Log.Warn("build info of an image not saved", "err", err)
 	}

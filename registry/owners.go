@@ -23,13 +23,20 @@ func (r *Registry) ImageOwners(repo string) []string {
 
 	// An image has no tag yet just after its build, and none at all if it's only another build's context.
 	for key, how := range r.buildInfo.Each {
-		project := app.ProjectOf(how.Task)
-		isByDeploy := strings.HasPrefix(how.Source, app.DeploySource) || strings.HasPrefix(path.Base(repo), project+"-")
-		if isByDeploy && strings.HasPrefix(key, repo+"@") {
-			owners = append(owners, project)
+		if strings.HasPrefix(key, repo+"@") && isBuiltByDeploy(repo, how) {
+			owners = append(owners, app.ProjectOf(how.Task))
 		}
 	}
 
 	slices.Sort(owners)
 	return slices.Compact(owners)
+}
+
+// isBuiltByDeploy reports whether a deploy has built an image in repo, on the brain or with 'ltc compose up'. The latter leaves no mark,
+// but names its images PROJECT-SERVICE.
+func isBuiltByDeploy(repo string, how app.BuildInfo) bool {
+	if strings.HasPrefix(how.Source, app.DeploySource) {
+		return true
+	}
+	return !how.Named && strings.HasPrefix(path.Base(repo), app.ProjectOf(how.Task)+"-")
 }

@@ -162,6 +162,8 @@ func forkState(f app.ForkStatus) string {
 	case f.State != app.ForkReady:
 	case f.Error != "":
 		return "has a problem"
+	case f.Stopped:
+		return "stopped"
 	case f.Waiting != "":
 		return "waiting"
 	case f.Asleep:

@@ -136,6 +136,7 @@ A build is a task that runs unprivileged in its own container: 'tasks --builds' 
 		if err != nil {
 			return err
 		}
+		r.Named = true
 
 		b, err := cmdutil.Client()
 		if err != nil {

@@ -73,6 +73,7 @@ select a Paketo buildpack.`,
 		if err != nil {
 			return err
 		}
+		r.Named = true
 
 		b, err := cmdutil.Client()
 		if err != nil {

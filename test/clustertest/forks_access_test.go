@@ -18,6 +18,8 @@ func TestForksGetOnlyWhatWasGiven(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]func(*forkableShop){
 		"password": (*forkableShop).testPasswordEndsWithItsReaders,
+		"once":     (*forkableShop).testPasswordIsReplacedOnce,
+		"admin":    (*forkableShop).testPasswordEndsWithTheAdminToken,
 		"secrets":  (*forkableShop).testReplacedSecrets,
 		"room":     (*forkableShop).testProductionTakesTheRoom,
 		"quota":    (*forkableShop).testProductionTakesTheQuota,
@@ -61,6 +63,37 @@ func (c *forkableShop) testPasswordEndsWithItsReaders() {
 	third := must(c.ChangeFork(ctx, "staging", app.ForkChange{NewPassword: true}))(t).Password
 	c.waitLogin("staging", second, http.StatusUnauthorized)
 	c.waitLogin("staging", third, http.StatusOK)
+}
+
+func (c *forkableShop) testPasswordIsReplacedOnce() {
+	t, ctx := c.t, c.t.Context()
+	c.fork("staging")
+	reader := addUser(t, c.Cluster, "editor", "shop")
+	token := must(reader.AddNamedToken(ctx, api.NamedTokenRequest{Name: "ci"}))(t).Token
+	must(reader.Fork(ctx, "staging"))(t)
+	must(c.ClientWithToken(token).Fork(ctx, "staging"))(t)
+	must(0, c.RemoveUser(ctx, "shop-editor"))(t)
+
+	replacements := 0
+	must(0, c.Events(ctx, app.EventQuery{Kind: app.EventAudit + ".released", Limit: -1}, false, func(e app.Event) error {
+		if strings.Contains(e.Message, "was replaced") {
+			replacements++
+		}
+		return nil
+	}))(t)
+	if replacements != 1 {
+		t.Errorf("the password was replaced %d times", replacements)
+	}
+}
+
+func (c *forkableShop) testPasswordEndsWithTheAdminToken() {
+	t, ctx := c.t, c.t.Context()
+	first := c.fork("staging").Password
+	c.waitLogin("staging", first, http.StatusOK)
+
+	admin := c.ClientWithToken(must(c.ChangeAccount(ctx, api.AccountChange{NewToken: true}))(t).Token)
+	c.waitLogin("staging", first, http.StatusUnauthorized)
+	c.waitLogin("staging", must(admin.Fork(ctx, "staging"))(t).Password, http.StatusOK)
 }
 
 func (c *forkableShop) testReplacedSecrets() {
@@ -132,6 +165,9 @@ func (c *forkableShop) testProductionTakesTheQuota() {
 	time.Sleep(time.Minute)
 	if older, newer := c.Status("web.older").App, c.Status("web.newer").App; older.Stopped || !newer.Stopped {
 		t.Errorf("the older fork is stopped: %t; the newer one: %t", older.Stopped, newer.Stopped)
+	}
+	if older, newer := must(c.Fork(ctx, "older"))(t), must(c.Fork(ctx, "newer"))(t); older.Stopped || !newer.Stopped {
+		t.Errorf("the older fork shows as stopped: %t; the newer one: %t", older.Stopped, newer.Stopped)
 	}
 	c.expectError(onlyError(c.SetStopped(ctx, "web.newer", false)), "its forks count, too")
 	c.expectError(onlyError(c.Scale(ctx, "web.shop", 4)), "the project shop uses 64 MiB")

@@ -213,6 +213,7 @@ func (m *Manager) status(p app.Project, apps []app.Status) app.ForkStatus {
 		s.Waiting = waiting
 	}
 	s.Asleep = running > 0 && sleeping == running
+	s.Stopped = len(apps) > 0 && !slices.ContainsFunc(apps, func(a app.Status) bool { return !a.App.Stopped })
 
 	m.mu.Lock()
 	defer m.mu.Unlock()

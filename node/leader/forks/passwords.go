@@ -3,6 +3,7 @@ package forks
 import (
 	"context"
 	"crypto/rand"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -75,10 +76,16 @@ func (m *Manager) Work() (all []app.Work) {
 	return all
 }
 
-// ReleaseWork replaces the password that an entry of Work stands for. It doesn't wait for Serve.
+// ReleaseWork replaces the password that an entry of Work stands for, or returns ErrNotFound if that has happened.
+// It doesn't wait for Serve.
 func (m *Manager) ReleaseWork(_ context.Context, w app.Work) error {
 	m.requests.Lock()
 	defer m.requests.Unlock()
+
+	// A user and each of their tokens have an entry, and one new password is enough for all of them.
+	if rec, _ := m.records.Get(w.Name); !slices.Contains(rec.KnownTo, w.Owner) {
+		return fmt.Errorf("%s: %w", w, app.ErrNotFound)
+	}
 	return m.replacePassword(w.Name)
 }
 

@@ -143,7 +143,12 @@ func (k *Keeper) release(ctx context.Context, selected func(app.Work) bool) erro
 		if source.Release == nil || !selected(w) || w.IsCoveredBy(k.Account(w.Owner.Name)) {
 			continue
 		}
-		if err := source.Release(ctx, w); err != nil && !errors.Is(err, app.ErrNotFound) {
+
+		err := source.Release(ctx, w)
+		if errors.Is(err, app.ErrNotFound) {
+			continue
+		}
+		if err != nil {
 			failures = append(failures, fmt.Errorf("%s: %w", w, err))
 			continue
 		}

@@ -20,10 +20,11 @@ import { Previews } from './previews.js';
 
 const PROJECTS_POLL_MS = 30000;
 
-function stateOf({ state, error, asleep, progress, waiting }) {
+function stateOf({ state, error, asleep, stopped, progress, waiting }) {
   if (error && state !== 'removing') return ['bad', state === 'ready' ? 'has a problem' : state];
   if (waiting) return ['warn', 'waiting'];
   if (state !== 'ready') return ['warn', state, progress];
+  if (stopped) return ['', 'stopped'];
   return asleep ? ['', 'asleep'] : ['ok', 'ready'];
 }
 
