@@ -10,19 +10,34 @@ import (
 	"syscall"
 	"time"
 
+	"lattice/api/client"
 	"lattice/cli"
 )
 
 func main() {
 	deferGarbageCollection()
 
-	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
+	os.Exit(cli.Main(untilSignal(), os.Args, os.Stdin, os.Stdout, os.Stderr))
+}
+
+// untilSignal returns a context that ends at the first signal. A second signal ends the process at once.
+func untilSignal() context.Context {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	if !signal.Ignored(syscall.SIGHUP) { // as it is under nohup
-		signals = append(signals, syscall.SIGHUP)
+		signal.Notify(signals, syscall.SIGHUP)
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), signals...)
-	context.AfterFunc(ctx, stop) // a second signal ends the process at once
-	os.Exit(cli.Main(ctx, os.Args, os.Stdin, os.Stdout, os.Stderr))
+
+	ctx, cancel := context.WithCancelCause(context.Background())
+	go func() {
+		var cause error
+		if <-signals == syscall.SIGHUP {
+			cause = client.ErrDetached
+		}
+		cancel(cause)
+		signal.Stop(signals)
+	}()
+	return ctx
 }
 
 // deferGarbageCollection lets the heap grow further during the first second, unless GOGC is set. Most commands have

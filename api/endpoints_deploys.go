@@ -56,6 +56,11 @@ var (
 		Role: Editors, Scope: ByDeploy,
 		Summary: "Cancel a deploy", Returns: "The deploy stops, and its changes are reverted.",
 	})
+	ReserveRelease = declare[app.ReleaseReservation, app.Operation]("logs.reserveRelease", "POST /deploys/reserve", Operation{
+		Role: Editors, Scope: ByBody, Audit: Unaudited, Produces: JSONLines,
+		Summary: "Wait until no other operation changes a project, and keep it that way until the release begins or the client disconnects",
+		Returns: "A stream with the operation, once it has the project. An `ErrorBody` with the code `conflict` follows if it is cancelled.",
+	}).naming(func(r app.ReleaseReservation) Subjects { return worksIn(r.Project) })
 	BeginRelease = declare[app.ReleaseRequest, app.Deploy]("logs.beginRelease", "POST /deploys/begin", Operation{
 		Role: Editors, Scope: ByBody, Deploys: true, Audit: Unaudited,
 		Summary: "Begin a release whose changes the client makes. The brain undoes them if the release fails.",

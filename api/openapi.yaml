@@ -3794,6 +3794,83 @@ paths:
         "409": {$ref: '#/components/responses/Conflict'}
         "422": {$ref: '#/components/responses/UnprocessableEntity'}
         default: {$ref: '#/components/responses/Error'}
+  /operations:
+    get:
+      tags: [cluster]
+      operationId: listOperations
+      summary: List the operations, such as deploys, backups and restores
+      description: |-
+        A request that starts one responds with its ID in the header `Lattice-Operation`, and its stream can have additional lines with the single field `output_line`. The operation goes on if that connection is lost.
+
+        For viewers, editors and admins.
+      x-role: viewer
+      security:
+        - token: []
+      responses:
+        "200":
+          description: The open operations and the last ones that have ended, newest first, without their output.
+          content:
+            application/json:
+              schema: {type: array, items: {$ref: '#/components/schemas/Operation'}}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+  /operations/{id}:
+    get:
+      tags: [cluster]
+      operationId: getOperation
+      summary: Get an operation
+      description: For viewers, editors and admins.
+      x-role: viewer
+      security:
+        - token: []
+      parameters:
+        - name: id
+          in: path
+          required: true
+          description: The operation's ID.
+          schema: {type: string}
+        - name: watch
+          in: query
+          description: Keep the response open, and send the value again after every change.
+          schema: {type: boolean}
+      responses:
+        "200":
+          description: The operation. With `watch=true`, a stream that repeats it after every change.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Operation'}
+            application/x-ndjson:
+              schema: {$ref: '#/components/schemas/Operation'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /operations/{id}/cancel:
+    post:
+      tags: [cluster]
+      operationId: cancelOperation
+      summary: Cancel an operation
+      description: For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+      parameters:
+        - name: id
+          in: path
+          required: true
+          description: The operation's ID.
+          schema: {type: string}
+      responses:
+        "204":
+          description: The operation stops, and undoes what it can. The error is `conflict` if it has ended.
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
   /deploys:
     get:
       tags: [logs]
@@ -4010,6 +4087,33 @@ paths:
       responses:
         "204":
           description: The deploy stops, and its changes are reverted.
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /deploys/reserve:
+    post:
+      tags: [logs]
+      operationId: reserveRelease
+      summary: Wait until no other operation changes a project, and keep it that way until the release begins or the client disconnects
+      description: For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ReleaseReservation'}
+      responses:
+        "200":
+          description: A stream with the operation, once it has the project. An `ErrorBody` with the code `conflict` follows if it is cancelled.
+          content:
+            application/x-ndjson:
+              schema: {$ref: '#/components/schemas/Operation'}
+        "400": {$ref: '#/components/responses/BadRequest'}
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "404": {$ref: '#/components/responses/NotFound'}
@@ -12046,6 +12150,98 @@ components:
         unconfirmed:
           description: '`unconfirmed` is the number of routers and cells that may still send new requests.'
           type: integer
+    Operation:
+      description: An Operation is work that takes a while, such as a deploy, a backup or a restore. It goes on if its client leaves, and its result can be looked up later.
+      type: object
+      required: [id, kind, subject, state, created_at]
+      properties:
+        id:
+          description: unique in the cluster; for a release, its `Deploy.id`.
+          type: string
+        kind:
+          description: what it does.
+          $ref: '#/components/schemas/OperationKind'
+        projects:
+          description: 'that it acts on, sorted; empty: the whole cluster.'
+          type: array
+          items: {type: string}
+        subject:
+          description: what it acts on, such as "volume db.shop/data/0".
+          type: string
+        release:
+          description: the `Deploy.number`, if it has made a release.
+          type: integer
+        user:
+          description: who has started it; empty for Lattice itself.
+          type: string
+        user_id:
+          description: see Principal.ID.
+          type: string
+        by_admin:
+          description: an admin or Lattice itself has started it.
+          type: boolean
+        state: {$ref: '#/components/schemas/OperationState'}
+        step:
+          description: what it's doing or waiting for, until it has ended.
+          type: string
+        waits_for:
+          description: the ID of another operation, while it's waiting.
+          type: string
+        output:
+          description: '`output` and `error` can quote data, so only the operation''s user and admins get them. A release has its own; see DeployOutput. the last lines.'
+          type: array
+          items: {type: string}
+        error:
+          description: why it didn't succeed, with advice; may have several lines.
+          type: string
+        lines:
+          description: the number of lines of output so far, including those that are no longer in `output`.
+          type: integer
+        created_at:
+          description: When it was created.
+          type: string
+          format: date-time
+        ended_at:
+          description: zero while it's waiting or running.
+          type: string
+          format: date-time
+    OperationKind:
+      description: |-
+        An OperationKind says what an Operation does.
+
+        - `deploy`
+        - `rollback`
+        - `update`: an automatic update.
+        - `purge`: deletes a project's variables and releases.
+        - `start`
+        - `stop`
+        - `removal`
+        - `restore`: from a backup or a snapshot, or of what a restore has replaced.
+        - `import`
+        - `upgrade`: of a database, or its way back.
+        - `backup`
+        - `snapshot`
+        - `fork`
+        - `refresh`: of a fork.
+        - `clone`: of a snapshot.
+        - `move`
+        - `failover`
+        - `drill`
+        - `maintenance`: checks backups, or changes their passphrase or location.
+      type: string
+      enum: [deploy, rollback, update, purge, start, stop, removal, restore, import, upgrade, backup, snapshot, fork, refresh, clone, move, failover, drill, maintenance]
+    OperationState:
+      description: |-
+        OperationState is the state of an Operation.
+
+        - `waiting`: for another operation.
+        - `running`
+        - `succeeded`
+        - `failed`
+        - `cancelled`
+        - `interrupted`: the leader has stopped, or the client that it needed.
+      type: string
+      enum: [waiting, running, succeeded, failed, cancelled, interrupted]
     Order:
       description: An Order is a user's request to all containers of a Compose service.
       type: object
@@ -12991,6 +13187,20 @@ components:
           description: for each app that will get new containers, or run again.
           type: array
           items: {$ref: '#/components/schemas/DataUse'}
+        converting:
+          description: '`converting` has the apps that the client will stop while it moves their data between a directory and a volume. If the release fails before it has changed them, the brain starts them again.'
+          type: array
+          items: {type: string}
+    ReleaseReservation:
+      description: A ReleaseReservation asks to keep other operations out of a project, while a client plans and builds a release.
+      type: object
+      properties:
+        project:
+          description: such as default.
+          type: string
+        key:
+          description: of the ReleaseRequest that takes the reservation over.
+          type: string
     ReleaseSnapshot:
       description: A ReleaseSnapshot names the snapshots that were taken at one moment before a release changed anything. They cover the apps that the release starts, and the services that those depend on. The zero value means that none were taken.
       type: object

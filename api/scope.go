@@ -20,6 +20,7 @@ const (
 	ByVolume                       // :id is a volume
 	ByVolumeGroup                  // :id is a volume, and the request affects the volume's whole group
 	ByDeploy                       // :id is a deploy
+	ByOperation                    // :id is an app.Operation
 	ByBody                         // Endpoint.Subjects finds the projects; Subjects can also supplement a path's scope
 	ByFilter                       // Endpoint.Filter leaves out other projects
 	ByHandler                      // the handler checks, for the reason in Operation.OwnCheck

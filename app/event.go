@@ -68,6 +68,9 @@ const (
 	EventDeploySucceeded = "deploy.succeeded" // App is Deploy.Name in the deploy's project
 	EventDeployFailed    = "deploy.failed"    // Message: which, and why
 
+	EventOperationSucceeded = "operation.succeeded" // App is the project's name in that project, such as shop.shop, if there is one
+	EventOperationFailed    = "operation.failed"    // also after a cancellation or an interruption
+
 	EventForkReady   = "fork.ready"   // created or refreshed; App is the fork's name in its parent, such as staging.shop
 	EventForkFailed  = "fork.failed"  // App is as for EventForkReady
 	EventForkRemoved = "fork.removed" // Message: which, and why
@@ -195,8 +198,8 @@ type EventQuery struct {
 
 // eventNouns are the first words of all kinds of events.
 var eventNouns = []string{
-	"alert", "app", "audit", "brain", "cell", "deploy", "events", "feature", "floating", "follow", "fork", "instance", "rebalance",
-	"rollout", "schedule", "session", "task", "volume",
+	"alert", "app", "audit", "brain", "cell", "deploy", "events", "feature", "floating", "follow", "fork", "instance", "operation",
+	"rebalance", "rollout", "schedule", "session", "task", "volume",
 }
 
 // Validate returns ErrInvalid if q asks for kinds that don't exist.

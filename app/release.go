@@ -2,6 +2,9 @@ package app
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
 	"time"
 )
 
@@ -23,6 +26,16 @@ type ReleaseRequest struct {
 	Source  *ReleaseSource `json:"source,omitempty"`  // nil if the release can't be made again
 
 	Data []DataUse `json:"data,omitempty"` // for each app that will get new containers, or run again
+
+	// Converting has the apps that the client will stop while it moves their data between a directory and a volume. If the release
+	// fails before it has changed them, the brain starts them again.
+	Converting []string `json:"converting,omitempty"`
+}
+
+// A ReleaseReservation asks to keep other operations out of a project, while a client plans and builds a release.
+type ReleaseReservation struct {
+	Project string `json:"project"` // such as default
+	Key     string `json:"key"`     // of the ReleaseRequest that takes the reservation over
 }
 
 // A ReleaseReport is a client's message about the release that it carries out.
@@ -70,4 +83,16 @@ func WithReleaseKey(ctx context.Context, key string) context.Context {
 func ReleaseKeyFromContext(ctx context.Context) string {
 	key, _ := ctx.Value(releaseKey{}).(string)
 	return key
+}
+
+// ReleaseID returns the ID of the release of a project to which a request belongs, or "". The ID of a local release
+// depends on the user, so nobody can add to somebody else's.
+func ReleaseID(ctx context.Context, project string) string {
+	who := PrincipalFromContext(ctx)
+	key := ReleaseKeyFromContext(ctx)
+	if who.Deploy != nil || key == "" {
+		return who.DeployRights().ID
+	}
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", who.ID, who.Name, project, key))
+	return hex.EncodeToString(sum[:6])
 }

@@ -125,25 +125,36 @@ func (b *binder) checkSnapshots(stored app.VolumeStatus, name string) error {
 	}
 }
 
-// switchCopies carries out the switches of d, and leaves their apps stopped. The operation may be interrupted and
-// repeated at any point.
-func (e *Engine) switchCopies(ctx context.Context, d *Deployment) error {
-	switches := d.files.switches // outer directories come first
-	var users []string
-	for _, s := range switches {
+// checkSwitches calls checkSwitch for all data that d moves.
+func (d *Deployment) checkSwitches() error {
+	for _, s := range d.files.switches {
 		if err := checkSwitch(d, s.stored.Apps, "the copy of "+s.to.Source); err != nil {
 			return err
 		}
-		users = append(users, s.stored.Apps...)
 	}
-
 	for _, t := range d.files.turns {
 		if err := checkSwitch(d, t.users, t.from.Source); err != nil {
 			return err
 		}
-		users = append(users, t.users...)
 	}
+	return nil
+}
 
+// convertingApps returns the apps that have to stop while their data moves between a directory and a volume.
+func (f *Files) convertingApps() (names []string) {
+	for _, s := range f.switches {
+		names = append(names, s.stored.Apps...)
+	}
+	for _, t := range f.turns {
+		names = append(names, t.users...)
+	}
+	return names
+}
+
+// switchCopies carries out the switches of d, outer directories first, and leaves their apps stopped. It may be interrupted and
+// repeated at any point. If the release of d fails, the brain starts the apps again.
+func (e *Engine) switchCopies(ctx context.Context, d *Deployment) error {
+	users := d.files.convertingApps()
 	for i, step := range slices.Backward(d.Steps) {
 		if !slices.Contains(users, step.App) {
 			continue
@@ -168,7 +179,7 @@ func (e *Engine) switchCopies(ctx context.Context, d *Deployment) error {
 		if err := e.turnIntoVolume(ctx, t); err != nil {
 			return &Failure{
 				Kind: Failed, Err: fmt.Errorf("copy %s into the volume %s: %w", t.from.Source, t.to.Source, err),
-				Hint: "the directory is unchanged: try again, or keep using it by running 'ltc compose up -d'",
+				Hint: "the directory is unchanged, and the services go back to it: try again",
 			}
 		}
 		filled = append(filled, t.key())
@@ -196,11 +207,11 @@ func (e *Engine) moveCopies(ctx context.Context, d *Deployment) error {
 	var backups []string
 	var mirrored []app.VolumeKey
 	for _, s := range d.files.switches {
-		backup, err := e.mirrorCopy(ctx, &d.files.uploads, s)
+		backup, err := e.mirrorCopy(d.inRelease(ctx), &d.files.uploads, s)
 		if err != nil {
 			return &Failure{
 				Kind: Failed, Err: fmt.Errorf("move the volume %s into %s: %w", s.stored.VolumeKey, s.to.Source, err),
-				Hint: "the volume is still there: try again, or keep using it by running 'ltc compose up -d'",
+				Hint: "the volume is still there, and the services go back to it: try again",
 			}
 		}
 		backups = append(backups, backup)

@@ -110,6 +110,7 @@ type Files struct {
 	edition      string            // the app.Declared.Edition of the apps that these files change
 	variables    []loadedVariables // one for each Compose project
 	variablesErr error             // of Source.Variables
+	reservation  *reservation      // from Engine.Reserve; may be nil
 	running      []string          // the existing apps that the files describe, in any profile; set by checkVariables
 }
 

@@ -3,7 +3,6 @@ package apply
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -58,7 +57,7 @@ func (e *Engine) Prepare(ctx context.Context, f *Files, o Options) (*Deployment,
 		return nil, err
 	}
 
-	key := rand.Text()
+	key := f.reservation.releaseKey()
 	if err := e.provideImages(app.WithReleaseKey(ctx, key), f, first.Steps, &state, o); err != nil {
 		return nil, err
 	}
@@ -69,11 +68,11 @@ func (e *Engine) Prepare(ctx context.Context, f *Files, o Options) (*Deployment,
 	}
 
 	d, err := e.plan(ctx, f, state, o, secrets)
-	if err == nil && !o.Preview {
-		d.releaseKey = key
-		err = e.switchCopies(ctx, d)
+	if err != nil || o.Preview {
+		return d, err
 	}
-	return d, err
+	d.releaseKey = key
+	return d, d.checkSwitches()
 }
 
 // PrepareCreate is for callers that create the apps individually, and must not change existing apps. Unless dryRun is

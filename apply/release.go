@@ -21,6 +21,8 @@ type release struct {
 	*Engine
 	ids       []string // of the releases that this client has to end
 	stopLease context.CancelFunc
+
+	reservation *reservation // may be nil
 }
 
 // leaveTimeout is how long a client that was interrupted tries to tell the brain.
@@ -58,6 +60,11 @@ func (d *Deployment) releaseRequests(trigger app.DeployTrigger) map[string]*app.
 		}
 	}
 
+	for _, name := range d.files.convertingApps() {
+		r := requestOf(name)
+		r.Converting = append(r.Converting, name)
+	}
+
 	if len(all) == 1 && !d.files.keepsSource { // no project may get the files of another
 		for _, r := range all {
 			r.Source = new(d.Source())
@@ -69,11 +76,17 @@ func (d *Deployment) releaseRequests(trigger app.DeployTrigger) map[string]*app.
 // startsNewVersion reports whether a step creates an app or replaces its containers.
 func startsNewVersion(s Step) bool { return s.Action == Create || s.recreates() }
 
-// beginRelease tells the brain what d is about to change, and rehearses that if required. Unless it fails, the caller must call end.
+// beginRelease tells the brain what d is about to change, rehearses that if required, and converts its directories. Unless it fails,
+// the caller must call end.
 func (e *Engine) beginRelease(ctx context.Context, d *Deployment, trigger app.DeployTrigger) (*release, error) {
 	r := &release{Engine: e, stopLease: func() {}}
 	if d.options.Preview || d.isRehearsal || d.options.DepsOnly { // 'compose run' isn't a deploy
 		return r, nil
+	}
+
+	r.reservation = d.files.reservation
+	if err := r.reservation.check(); err != nil {
+		return nil, r.end(ctx, app.ReleaseFailed, err)
 	}
 
 	d.releaseKey = cmp.Or(d.releaseKey, rand.Text())
@@ -113,6 +126,10 @@ func (e *Engine) beginRelease(ctx context.Context, d *Deployment, trigger app.De
 			return nil, r.end(ctx, r.progressAfter(ctx, err), err)
 		}
 	}
+
+	if err := e.switchCopies(ctx, d); err != nil {
+		return nil, r.end(ctx, r.progressAfter(ctx, err), err)
+	}
 	return r, nil
 }
 
@@ -144,6 +161,7 @@ func (r *release) progressAfter(ctx context.Context, err error) app.ReleaseProgr
 // end reports the outcome, and returns the command's error. After a failure, it waits until the brain has undone the
 // changes. Later calls only return err.
 func (r *release) end(ctx context.Context, progress app.ReleaseProgress, err error) error {
+	defer r.reservation.giveUp()
 	r.stopLease()
 	ids := r.ids
 	r.ids = nil

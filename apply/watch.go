@@ -160,6 +160,12 @@ func (w *watchSession) rebuild(ctx context.Context, services []string) error {
 	o.Images.Build = true
 	o.Images.Pull = ""
 
+	end, err := w.Reserve(ctx, f)
+	if err != nil {
+		return err
+	}
+	defer end()
+
 	d, err := w.Prepare(ctx, f, o)
 	if err == nil {
 		err = w.Up(ctx, d)

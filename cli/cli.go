@@ -12,6 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lattice/api/client"
+	"lattice/apply"
 	"lattice/cli/apps"
 	"lattice/cli/cluster"
 	"lattice/cli/cmdutil"
@@ -41,8 +43,11 @@ func Main(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io
 		return cmdutil.ExitCode(err)
 	}
 
+	running, end := context.WithCancel(client.WithOutput(ctx, func(line string) { apply.Relay(cmdutil.Progress{Streams: st}, line) }))
+	defer end()
+
 	root.SetArgs(append([]string{}, args...)) // with nil, cobra would read os.Args
-	cmd, err := root.ExecuteContextC(ctx)
+	cmd, err := root.ExecuteContextC(running)
 	if err == nil && st.Out.WriteErr != nil {
 		err = cmdutil.Fail(cmdutil.ExitFile, fmt.Errorf("write to standard output: %w", st.Out.WriteErr))
 	}

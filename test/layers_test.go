@@ -30,8 +30,9 @@ var layers = []string{
 	"diagnose",
 	"auth",
 	components,
-	"app",      // imports only itself and the standard library
-	"internal", // knows nothing of Lattice
+	"operations", // knows no feature, so that each can use it
+	"app",        // imports only itself and the standard library
+	"internal",   // knows nothing of Lattice
 	"examples",
 }
 

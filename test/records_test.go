@@ -49,6 +49,7 @@ var recordRules = map[string]recordRule{
 	"backup-plans":       {rights: "the cluster's if an admin has set it, or else its project's", leaving: "it stays"},
 	"deploys":            {rights: "its user's in one project, at each request", leaving: "it fails, and is reverted"},
 	"image-grants":       {rights: "an admin's if one has chosen the registry, or else its projects'", leaving: "it stays"},
+	"operations":         {rights: "those of the request that has begun it, while its term lasts", leaving: "it is interrupted"},
 	"previews":           {rights: "the repository's, or those of each push", leaving: "it stays, and pauses with the repository"},
 	"restore-drills":     {rights: "the cluster's if an admin has set it, or else its project's", leaving: "it stays"},
 	"logins":             {rights: "its user's, at each request", leaving: "it ends"},

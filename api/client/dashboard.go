@@ -24,21 +24,3 @@ func (c *Client) ReleaseFiles(ctx context.Context, id string) (api.ReleaseFiles,
 func (c *Client) EditRelease(ctx context.Context, id string, edit api.ReleaseEdit) (app.Deploy, error) {
 	return call(ctx, c, api.EditRelease.At(id), edit)
 }
-
-// StopProject returns when all apps of a project have stopped.
-func (c *Client) StopProject(ctx context.Context, project string) error {
-	_, err := await(ctx, c, api.StopProject.At(project), nil)
-	return err
-}
-
-// StartProject starts the apps of a project, each after its dependencies.
-func (c *Client) StartProject(ctx context.Context, project string) error {
-	_, err := await(ctx, c, api.StartProject.At(project), nil)
-	return err
-}
-
-// RemoveProject removes a project's apps, tasks and schedules, and only the volumes that removal names.
-func (c *Client) RemoveProject(ctx context.Context, project string, removal api.ProjectRemoval) error {
-	_, err := await(ctx, c, api.RemoveProject.At(project), removal)
-	return err
-}

@@ -1,7 +1,10 @@
 package client
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"net/http"
 
 	"lattice/api"
 	"lattice/app"
@@ -48,6 +51,42 @@ func (c *Client) FollowDeploy(ctx context.Context, id string, print func(text st
 // CancelDeploy cancels a queued or running deploy, without waiting for the changes to be reverted.
 func (c *Client) CancelDeploy(ctx context.Context, id string) error {
 	return send(ctx, c, api.CancelDeploy.At(id), nil)
+}
+
+// ReserveRelease returns once no other operation changes a project. That lasts until ctx ends, the release with the key has ended, or
+// the leader changes. If somebody cancels the reservation, the error is an ErrConflict, or cancelled gets that later.
+func (c *Client) ReserveRelease(ctx context.Context, r app.ReleaseReservation, cancelled func(error)) error {
+	result := make(chan error, 1)
+	isGranted := false
+	onGrant := decodeLine(func(app.Operation) error {
+		isGranted = true
+		return SendTo(ctx, result, nil)
+	})
+
+	go func() {
+		hasWaited := false
+		var err error
+		_ = RetryStream(ctx, func(ctx context.Context) error {
+			err = c.streamLines(ctx, api.ReserveRelease.Target, r, func(http.Header) { hasWaited = true }, withOutputLines(ctx, onGrant))
+			if hasWaited && !isGranted && errors.Is(err, app.ErrUnavailable) { // it queues again at the next leader
+				return err
+			}
+			return ErrDone
+		}, func(error) {})
+
+		switch {
+		case !isGranted:
+			result <- cmp.Or(ctx.Err(), err)
+		case errors.Is(err, app.ErrConflict):
+			cancelled(err)
+		}
+	}()
+
+	err := <-result
+	if errors.Is(err, api.ErrMethodNotAllowed) { // a brain of version 0.3.0 has no reservations
+		return nil
+	}
+	return err
 }
 
 // BeginRelease begins a release whose changes the caller makes with app.WithReleaseKey. The result is zero if no release is needed.

@@ -25,7 +25,7 @@ func (c *Client) PlanDrill(ctx context.Context, project string, s app.DrillSetti
 // RunDrill tries a project's newest backup in a fork, and returns an error unless that works.
 func (c *Client) RunDrill(ctx context.Context, project string, progress func(string)) (app.Drill, error) {
 	var passed *app.Drill
-	err := stream(ctx, c, api.RunDrill.At(project), nil, func(p app.DrillProgress) error {
+	err := operate(ctx, c, api.RunDrill.At(project), nil, func(p app.DrillProgress) error {
 		passed = p.Passed
 		if p.Step != "" {
 			progress(p.Step)

@@ -66,7 +66,7 @@ func (c *Client) RollBackService(ctx context.Context, name string, step func(str
 func changeVersion[In any](
 	ctx context.Context, c *Client, e api.Endpoint[In, api.ServiceProgress], in In, step func(string),
 ) (result app.ServiceServer, err error) {
-	err = stream(ctx, c, e, in, func(p api.ServiceProgress) error {
+	err = operate(ctx, c, e, in, func(p api.ServiceProgress) error {
 		if p.Result != nil {
 			result = *p.Result
 		} else {

@@ -35,10 +35,10 @@ func stream[In, Out any](ctx context.Context, c *Client, e api.Endpoint[In, Out]
 	return c.streamLines(ctx, e.Target, in, func(http.Header) {}, decodeLine(fn))
 }
 
-// await returns the only value of a stream.
+// await is operate for a stream with one value, which it returns.
 func await[In, Out any](ctx context.Context, c *Client, e api.Endpoint[In, Out], in In) (result Out, err error) {
 	arrived := false
-	err = stream(ctx, c, e, in, func(v Out) error {
+	err = operate(ctx, c, e, in, func(v Out) error {
 		result = v
 		arrived = true
 		return nil

@@ -68,7 +68,7 @@ func (c *Client) RemoveVolumeBackup(ctx context.Context, name string) error {
 func copyVolume[In any](
 	ctx context.Context, c *Client, e api.Endpoint[In, app.VolumeProgress], in In, progress func(app.VolumeProgress),
 ) (last app.VolumeProgress, err error) {
-	err = stream(ctx, c, e, in, func(p app.VolumeProgress) error {
+	err = operate(ctx, c, e, in, func(p app.VolumeProgress) error {
 		last = p
 		progress(p)
 		return nil

@@ -11,6 +11,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/operations"
 )
 
 // Backups makes and restores backups. These operations have no time limit, and call progress periodically, but never
@@ -42,12 +43,13 @@ type Backups interface {
 	PlanVolume(ctx context.Context, id string, p app.VolumeBackupPlan) error
 }
 
-func (s *server) backUpVolume(c *gin.Context, r api.VolumeBackupRequest) (job[app.VolumeProgress], error) {
+func (s *server) backUpVolume(c *gin.Context, r api.VolumeBackupRequest) (w work[app.VolumeProgress], err error) {
 	if err := r.Validate(); err != nil {
-		return nil, err
+		return w, err
 	}
 
-	return copyJob(s, func(ctx context.Context, progress func(app.VolumeProgress)) (last app.VolumeProgress, err error) {
+	w.Spec = s.onVolumes(app.OperationBackup, c.Param("id"))
+	w.run = copyJob(s, func(ctx context.Context, progress func(app.VolumeProgress)) (last app.VolumeProgress, err error) {
 		if r.OrArchive {
 			if b, err := s.cfg.Backups.Archive(ctx, c.Param("id")); err != nil || b.Name != "" {
 				return app.VolumeProgress{Backup: &b}, err
@@ -63,16 +65,47 @@ func (s *server) backUpVolume(c *gin.Context, r api.VolumeBackupRequest) (job[ap
 			}
 		})
 		return last, err
-	}), nil
+	})
+	return w, nil
 }
 
-func (s *server) backUp(_ *gin.Context, r api.BackupRequest) (job[app.VolumeProgress], error) {
+func (s *server) backUp(_ *gin.Context, r api.BackupRequest) (w work[app.VolumeProgress], err error) {
 	if err := cmp.Or(r.BackupOptions.Validate(), validateBackupSources(r)); err != nil {
-		return nil, err
+		return w, err
 	}
-	return copyJob(s, func(ctx context.Context, progress func(app.VolumeProgress)) (app.VolumeProgress, error) {
+	w.Spec = s.describeBackup(r)
+	w.run = copyJob(s, func(ctx context.Context, progress func(app.VolumeProgress)) (app.VolumeProgress, error) {
 		return app.VolumeProgress{Complete: true}, s.cfg.Backups.BackUp(ctx, r, progress)
-	}), nil
+	})
+	return w, nil
+}
+
+// describeBackup returns the operation for a valid request.
+func (s *server) describeBackup(r api.BackupRequest) operations.Spec {
+	if len(r.Volumes)+len(r.Apps) == 0 {
+		return onScope(app.OperationBackup, r.BackupScope)
+	}
+
+	spec := s.onVolumes(app.OperationBackup, r.Volumes...)
+	for _, name := range r.Apps {
+		spec.Projects = append(spec.Projects, app.ProjectOf(name))
+	}
+	return spec
+}
+
+// describeRestore returns the operation that restores backups for a valid request.
+func describeRestore(backups []app.VolumeBackup, r api.VolumeRestoreRequest) operations.Spec {
+	if key, err := app.ParseVolumeKey(r.Volume); err == nil {
+		return onVolumeKeys(app.OperationRestore, key)
+	}
+
+	var keys []app.VolumeKey
+	for _, b := range backups {
+		if b.Directory == "" && !b.State { // the others are refused without a volume
+			keys = append(keys, b.Volume)
+		}
+	}
+	return onVolumeKeys(app.OperationRestore, keys...)
 }
 
 func validateBackupSources(r api.BackupRequest) error {
@@ -85,24 +118,28 @@ func validateBackupSources(r api.BackupRequest) error {
 	return nil
 }
 
-func (s *server) restoreVolume(c *gin.Context, r api.VolumeRestoreRequest) (job[app.VolumeProgress], error) {
+func (s *server) restoreVolume(c *gin.Context, r api.VolumeRestoreRequest) (w work[app.VolumeProgress], err error) {
 	all, err := s.findBackups(c, append([]string{c.Param("name")}, r.With...))
 	if err == nil && r.Volume != "" {
 		_, err = app.ParseVolumeKey(r.Volume)
 	}
 	if err != nil {
-		return nil, err
+		return w, err
 	}
 
-	return copyJob(s, func(ctx context.Context, progress func(app.VolumeProgress)) (app.VolumeProgress, error) {
+	w.Spec = describeRestore(all, r)
+	w.run = copyJob(s, func(ctx context.Context, progress func(app.VolumeProgress)) (app.VolumeProgress, error) {
 		return s.cfg.Backups.Restore(ctx, all, r, progress)
-	}), nil
+	})
+	return w, nil
 }
 
-func (s *server) undoRestore(c *gin.Context, r api.VolumeUndoRequest) (job[app.VolumeProgress], error) {
-	return copyJob(s, func(ctx context.Context, _ func(app.VolumeProgress)) (app.VolumeProgress, error) {
+func (s *server) undoRestore(c *gin.Context, r api.VolumeUndoRequest) (w work[app.VolumeProgress], err error) {
+	w.Spec = s.onVolumes(app.OperationRestore, append([]string{c.Param("id")}, r.With...)...)
+	w.run = copyJob(s, func(ctx context.Context, _ func(app.VolumeProgress)) (app.VolumeProgress, error) {
 		return s.cfg.Backups.UndoRestore(ctx, append([]string{c.Param("id")}, r.With...))
-	}), nil
+	})
+	return w, nil
 }
 
 // findBackups returns the backups with names, if the caller may restore and delete them.
@@ -156,13 +193,16 @@ func (s *server) planBackups(c *gin.Context, r api.BackupPlanRequest) error {
 	return s.cfg.Backups.Plan(c.Request.Context(), r.BackupScope, r.Plan)
 }
 
-func (s *server) checkBackups(_ *gin.Context, scope app.BackupScope) (job[app.VolumeProgress], error) {
+func (s *server) checkBackups(_ *gin.Context, scope app.BackupScope) (w work[app.VolumeProgress], err error) {
 	if err := scope.Validate(); err != nil {
-		return nil, err
+		return w, err
 	}
-	return copyJob(s, func(ctx context.Context, _ func(app.VolumeProgress)) (app.VolumeProgress, error) {
+	w.Spec = onScope(app.OperationMaintenance, scope)
+	w.Subject = "the backups of " + scope.String()
+	w.run = copyJob(s, func(ctx context.Context, _ func(app.VolumeProgress)) (app.VolumeProgress, error) {
 		return app.VolumeProgress{Complete: true}, s.cfg.Backups.Check(ctx, scope)
-	}), nil
+	})
+	return w, nil
 }
 
 func (s *server) showBackupStatus(c *gin.Context) (app.BackupStatus, error) {
@@ -182,20 +222,24 @@ func (s *server) setBackupPassphrase(c *gin.Context, r api.BackupPassphrase) err
 	return s.cfg.Backups.SetPassphrase(c.Request.Context(), r.Passphrase)
 }
 
-func (s *server) changeBackupPassphrase(_ *gin.Context, r api.BackupPassphrase) (job[app.VolumeProgress], error) {
+func (s *server) changeBackupPassphrase(_ *gin.Context, r api.BackupPassphrase) (w work[app.VolumeProgress], err error) {
 	if err := app.CheckBackupPassphrase(r.Passphrase); err != nil {
-		return nil, err
+		return w, err
 	}
-	return func(ctx context.Context, progress func(app.VolumeProgress)) (app.VolumeProgress, error) {
+	w.Spec = operations.Spec{Kind: app.OperationMaintenance, Subject: "the backups' passphrase"}
+	w.run = func(ctx context.Context, progress func(app.VolumeProgress)) (app.VolumeProgress, error) {
 		return app.VolumeProgress{Complete: true}, s.cfg.Backups.ChangePassphrase(ctx, r.Passphrase, progress)
-	}, nil
+	}
+	return w, nil
 }
 
-func (s *server) changeBackupLocation(_ *gin.Context, r api.BackupLocationRequest) (job[app.VolumeProgress], error) {
+func (s *server) changeBackupLocation(_ *gin.Context, r api.BackupLocationRequest) (w work[app.VolumeProgress], err error) {
 	if err := r.Validate(); err != nil {
-		return nil, err
+		return w, err
 	}
-	return func(ctx context.Context, progress func(app.VolumeProgress)) (app.VolumeProgress, error) {
+	w.Spec = operations.Spec{Kind: app.OperationMaintenance, Subject: "the backups' location"}
+	w.run = func(ctx context.Context, progress func(app.VolumeProgress)) (app.VolumeProgress, error) {
 		return app.VolumeProgress{Complete: true}, s.cfg.Backups.ChangeLocation(ctx, r, progress)
-	}, nil
+	}
+	return w, nil
 }

@@ -31,6 +31,10 @@ type Deploys interface {
 	// Cancel returns ErrConflict if the deploy has ended, and ErrForbidden if who may not undo it.
 	Cancel(who app.Principal, id string) error
 
+	// Reserve passes what it waits for to print, calls granted, and blocks until the release has begun or ctx has ended. The error is an
+	// ErrConflict if somebody has cancelled the reservation.
+	Reserve(ctx context.Context, r app.ReleaseReservation, print func(line string), granted func(app.Operation)) error
+
 	// Begin begins a release whose changes the caller makes, or returns the zero value if nothing would change. Report
 	// returns ErrConflict if that release has ended without success.
 	Begin(ctx context.Context, r app.ReleaseRequest) (app.Deploy, error)
@@ -85,6 +89,25 @@ func (s *server) planDeploy(c *gin.Context, r app.DeployRequest) (app.DeployPlan
 
 func (s *server) cancelDeploy(c *gin.Context) error {
 	return s.cfg.Deploys.Cancel(callerOf(c), c.Param("id"))
+}
+
+func (s *server) reserveRelease(c *gin.Context, r app.ReleaseReservation) {
+	if err := (app.Project{Name: r.Project}).Validate(); err != nil {
+		s.respondError(c, err)
+		return
+	}
+	if r.Key == "" {
+		s.respondError(c, app.Invalid(`missing field "key": send the random text that the release will have`))
+		return
+	}
+
+	s.stream(c, func(ctx context.Context, out *stream) error {
+		if s.cfg.Deploys == nil {
+			return send(out, app.Operation{})
+		}
+		print := func(line string) { _ = send(out, api.OutputLine{Line: line}) } // if it fails, ctx ends
+		return s.cfg.Deploys.Reserve(ctx, r, print, func(o app.Operation) { _ = send(out, o) })
+	})
 }
 
 func (s *server) beginRelease(c *gin.Context, r app.ReleaseRequest) (app.Deploy, error) {

@@ -161,30 +161,6 @@ func (s *server) respondOrWatch(c *gin.Context, status int, get func() (any, err
 	s.watch(c, s.stream, watchSource{changed: feed.Changed, get: get, interval: interval, release: feed.Close})
 }
 
-// A job is work that can outlast the timeout of a request. A job may report progress before returning a result.
-type job[T any] func(ctx context.Context, progress func(T)) (T, error)
-
-// longRunning is inOut for a handler that only checks the request, and returns a job. The response is a stream.
-func longRunning[In, Out any](e api.Endpoint[In, Out], prepare func(*gin.Context, In) (job[Out], error)) route {
-	return withInput(e, func(s *server, c *gin.Context, in In) {
-		run, err := prepare(c, in)
-		if err != nil {
-			s.respondError(c, err)
-			return
-		}
-
-		s.emitRequest(c) // now, because the brain may not live to see the end
-		s.stream(c, func(ctx context.Context, out *stream) error {
-			result, err := run(ctx, func(p Out) { _ = send(out, visible(c, e, p)) }) // if it fails, ctx ends
-			if err != nil {
-				auditOf(c).err = err
-				return err
-			}
-			return send(out, visible(c, e, result))
-		})
-	})
-}
-
 // respond sends v, or err if it isn't nil.
 func (s *server) respond(c *gin.Context, status int, v any, err error) {
 	switch {

@@ -19,7 +19,7 @@ func TestDeclarationsAreComplete(t *testing.T) {
 	const maxOwnChecks = 15
 	routes := new(server).routes()
 	unaudited := []*api.Operation{api.PlanDeploy.Operation, api.BeginRelease.Operation, api.ReportRelease.Operation}
-	unaudited = append(unaudited, api.DraftNewApp.Operation, api.DraftAppUpdate.Operation) // they change nothing
+	unaudited = append(unaudited, api.DraftNewApp.Operation, api.DraftAppUpdate.Operation, api.ReserveRelease.Operation) // they change nothing
 	var ownChecks []string
 	for _, op := range api.Operations() {
 		hasHandler := func(dryRun bool) bool {
@@ -114,6 +114,7 @@ func TestEveryChangeRefusesUnknownParameters(t *testing.T) {
 }
 
 func TestChangesThatFailAreEvents(t *testing.T) {
+	ping := api.Endpoint[api.None, int]{Target: api.Ping.Target}
 	for reason, handle := range map[string]func(*server, *gin.Context){
 		"conflict":              func(s *server, c *gin.Context) { s.respondError(c, api.Errorf(app.ErrConflict, "a secret")) },
 		"internal server error": func(*server, *gin.Context) { panic("half way") },
@@ -123,8 +124,8 @@ func TestChangesThatFailAreEvents(t *testing.T) {
 			hangUp()
 			s.respondError(c, ctx.Err())
 		},
-		"insufficient storage": longRunning(api.Endpoint[api.None, int]{Target: api.Ping.Target}, func(*gin.Context, api.None) (job[int], error) {
-			return func(context.Context, func(int)) (int, error) { return 0, app.ErrDiskFull }, nil
+		"insufficient storage": longRunning(ping, func(*gin.Context, api.None) (work[int], error) {
+			return work[int]{run: func(context.Context, func(int)) (int, error) { return 0, app.ErrDiskFull }}, nil
 		}).handle,
 	} {
 		for _, audit := range []api.Audit{api.AuditRequest, api.OwnEvent} {

@@ -25,6 +25,7 @@ var pathParameters = map[string]string{
 	"cells id":             "The cell's ID.",
 	"deploys id":           "The deploy's ID.",
 	"named-tokens id":      "The token's ID.",
+	"operations id":        "The operation's ID.",
 	"silences id":          "The silence's ID.",
 	"domains name":         "The domain, such as `example.com`.",
 	"features name":        "The feature's name.",

@@ -41,9 +41,11 @@ func (s *server) planDrill(c *gin.Context, settings app.DrillSettings) error {
 	return s.cfg.Drills.Plan(c.Request.Context(), c.Param("name"), settings)
 }
 
-func (s *server) runDrill(c *gin.Context, _ api.None) (job[app.DrillProgress], error) {
-	return copyJob(s, func(ctx context.Context, progress func(app.DrillProgress)) (app.DrillProgress, error) {
+func (s *server) runDrill(c *gin.Context, _ api.None) (w work[app.DrillProgress], err error) {
+	w.Spec = onProject(app.OperationDrill, c.Param("name"))
+	w.run = copyJob(s, func(ctx context.Context, progress func(app.DrillProgress)) (app.DrillProgress, error) {
 		d, err := s.cfg.Drills.RunNow(ctx, c.Param("name"), func(step string) { progress(app.DrillProgress{Step: step}) })
 		return app.DrillProgress{Passed: &d}, err
-	}), nil
+	})
+	return w, nil
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/gin-gonic/gin"
 
 	"lattice/api"
+	"lattice/app"
 )
 
 // ProjectLifecycle acts on everything in a project, with the rights of the principal of ctx. The methods block until they are done,
@@ -23,20 +24,26 @@ func (s *server) showProjectContents(c *gin.Context) (api.ProjectContents, error
 	return s.cfg.Deploys.ProjectContents(c.Request.Context(), c.Param("name"))
 }
 
-func (s *server) stopProject(c *gin.Context, _ api.None) (job[api.ProjectContents], error) {
-	return func(ctx context.Context, _ func(api.ProjectContents)) (api.ProjectContents, error) {
+func (s *server) stopProject(c *gin.Context, _ api.None) (w work[api.ProjectContents], err error) {
+	w.Spec = onProject(app.OperationStop, c.Param("name"))
+	w.run = func(ctx context.Context, _ func(api.ProjectContents)) (api.ProjectContents, error) {
 		return s.cfg.Deploys.StopProject(ctx, c.Param("name"))
-	}, nil
+	}
+	return w, nil
 }
 
-func (s *server) startProject(c *gin.Context, _ api.None) (job[api.ProjectContents], error) {
-	return func(ctx context.Context, _ func(api.ProjectContents)) (api.ProjectContents, error) {
+func (s *server) startProject(c *gin.Context, _ api.None) (w work[api.ProjectContents], err error) {
+	w.Spec = onProject(app.OperationStart, c.Param("name"))
+	w.run = func(ctx context.Context, _ func(api.ProjectContents)) (api.ProjectContents, error) {
 		return s.cfg.Deploys.StartProject(ctx, c.Param("name"))
-	}, nil
+	}
+	return w, nil
 }
 
-func (s *server) removeProject(c *gin.Context, r api.ProjectRemoval) (job[api.ProjectContents], error) {
-	return func(ctx context.Context, _ func(api.ProjectContents)) (api.ProjectContents, error) {
+func (s *server) removeProject(c *gin.Context, r api.ProjectRemoval) (w work[api.ProjectContents], err error) {
+	w.Spec = onProject(app.OperationRemoval, c.Param("name"))
+	w.run = func(ctx context.Context, _ func(api.ProjectContents)) (api.ProjectContents, error) {
 		return s.cfg.Deploys.RemoveProject(ctx, c.Param("name"), r.Volumes)
-	}, nil
+	}
+	return w, nil
 }

@@ -160,6 +160,10 @@ func (s *server) routes() []route {
 		inOut(api.BindService, s.bindService),
 		outOnly(api.UnbindService, s.unbindService),
 
+		outOnly(api.ListOperations, s.listOperations),
+		raw(api.GetOperation, s.showOperation),
+		noBodies(api.CancelOperation, s.cancelOperation),
+
 		outOnly(api.ListDeploys, s.listDeploys),
 		inOut(api.StartDeploy, s.startDeploy),
 		outOnly(api.UploadDeploy, s.uploadDeploy),
@@ -167,6 +171,7 @@ func (s *server) routes() []route {
 		outOnly(api.GetDeploy, s.findDeploy),
 		outOnly(api.GetDeployOutput, s.showDeployOutput),
 		noBodies(api.CancelDeploy, s.cancelDeploy),
+		withInput(api.ReserveRelease, (*server).reserveRelease),
 		inOut(api.BeginRelease, s.beginRelease),
 		inOnly(api.ReportRelease, s.reportRelease),
 		inOut(api.RollBackProject, s.rollBackProject),

@@ -34,6 +34,9 @@ func (s *server) checkScope(c *gin.Context, op *api.Operation) error {
 	case api.ByDeploy:
 		_, err := s.findDeploy(c)
 		return err
+	case api.ByOperation:
+		_, err := s.findOperation(c)
+		return err
 	case api.ByHandler:
 		if op.OwnCheck != "" {
 			return nil

@@ -22,6 +22,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/operations"
 )
 
 // Config configures the API server. All fields are required unless
@@ -75,6 +76,8 @@ type Config struct {
 	Settings  Settings
 	Alerts    Alerts
 
+	Operations *operations.Runner // optional; nil: operations end with the server, and so do their records
+
 	VolumeTransfers VolumeTransfers
 	Snapshots       Snapshots
 	VolumeFailovers VolumeFailovers
@@ -118,6 +121,9 @@ func New(cfg Config) http.Handler {
 
 	s := &server{
 		cfg: cfg, operations: map[string]*api.Operation{}, loginLimiter: newLoginLimiter(), limits: newUserLimits(),
+	}
+	if cfg.Operations == nil {
+		s.cfg.Operations = operations.InMemory(s.emit, cfg.Log)
 	}
 	s.loginSessions = newLoginSessions(cfg.Logins, &s.userContexts, cfg.Log)
 	if cfg.Done != nil {

@@ -64,17 +64,21 @@ func (s *server) appCheck(c *gin.Context) AppCheck {
 	}
 }
 
-func (s *server) upgradeService(c *gin.Context, r api.ServiceUpgrade) (job[api.ServiceProgress], error) {
+func (s *server) upgradeService(c *gin.Context, r api.ServiceUpgrade) (w work[api.ServiceProgress], err error) {
 	if r.Image == "" {
-		return nil, app.Invalid(`missing field "image": send an image, or a tag such as 18`)
+		return w, app.Invalid(`missing field "image": send an image, or a tag such as 18`)
 	}
-	return copyJob(s, s.versionJob(c, func(ctx context.Context, name string, step func(string)) error {
+	w.Spec = onDatabase(c.Param("name"))
+	w.run = copyJob(s, s.versionJob(c, func(ctx context.Context, name string, step func(string)) error {
 		return s.cfg.Services.Upgrade(ctx, name, r.Image, s.appCheck(c), step)
-	})), nil
+	}))
+	return w, nil
 }
 
-func (s *server) rollBackService(c *gin.Context, _ api.None) (job[api.ServiceProgress], error) {
-	return s.versionJob(c, s.cfg.Services.RollBack), nil
+func (s *server) rollBackService(c *gin.Context, _ api.None) (w work[api.ServiceProgress], err error) {
+	w.Spec = onDatabase(c.Param("name"))
+	w.run = s.versionJob(c, s.cfg.Services.RollBack)
+	return w, nil
 }
 
 func (s *server) versionJob(c *gin.Context, change func(context.Context, string, func(string)) error) job[api.ServiceProgress] {

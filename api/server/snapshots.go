@@ -24,10 +24,12 @@ type Snapshots interface {
 	KeepData(ctx context.Context, name string) (app.App, error)
 }
 
-func (s *server) takeSnapshot(c *gin.Context, r api.SnapshotRequest) (job[app.SnapshotSet], error) {
-	return func(ctx context.Context, _ func(app.SnapshotSet)) (app.SnapshotSet, error) {
+func (s *server) takeSnapshot(c *gin.Context, r api.SnapshotRequest) (w work[app.SnapshotSet], err error) {
+	w.Spec = s.onVolumes(app.OperationSnapshot, volumeSet(c, r)...)
+	w.run = func(ctx context.Context, _ func(app.SnapshotSet)) (app.SnapshotSet, error) {
 		return s.cfg.Snapshots.TakeSnapshots(ctx, volumeSet(c, r), callerOf(c).Sees)
-	}, nil
+	}
+	return w, nil
 }
 
 // volumeSet returns the IDs of the volumes in the path and in the request's body.
@@ -35,20 +37,24 @@ func volumeSet(c *gin.Context, r api.SnapshotRequest) []string {
 	return slices.Compact(slices.Sorted(slices.Values(append(r.With, c.Param("id")))))
 }
 
-func (s *server) rollBackVolume(c *gin.Context, r api.SnapshotRequest) (job[app.SnapshotSet], error) {
-	return func(ctx context.Context, _ func(app.SnapshotSet)) (app.SnapshotSet, error) {
+func (s *server) rollBackVolume(c *gin.Context, r api.SnapshotRequest) (w work[app.SnapshotSet], err error) {
+	w.Spec = s.onVolumes(app.OperationRestore, volumeSet(c, r)...)
+	w.run = func(ctx context.Context, _ func(app.SnapshotSet)) (app.SnapshotSet, error) {
 		return s.cfg.Snapshots.RollBackVolumes(ctx, volumeSet(c, r), c.Param("snapshot"), callerOf(c).Sees)
-	}, nil
+	}
+	return w, nil
 }
 
-func (s *server) cloneSnapshot(c *gin.Context, r api.SnapshotCloneRequest) (job[app.SnapshotSet], error) {
+func (s *server) cloneSnapshot(c *gin.Context, r api.SnapshotCloneRequest) (w work[app.SnapshotSet], err error) {
 	key, err := app.ParseVolumeKey(r.Volume)
 	if err != nil {
-		return nil, err
+		return w, err
 	}
-	return copyJob(s, func(ctx context.Context, _ func(app.SnapshotSet)) (app.SnapshotSet, error) {
+	w.Spec = s.onVolumes(app.OperationClone, c.Param("id"))
+	w.run = copyJob(s, func(ctx context.Context, _ func(app.SnapshotSet)) (app.SnapshotSet, error) {
 		return s.cfg.Snapshots.CloneSnapshot(ctx, c.Param("id"), c.Param("snapshot"), key)
-	}), nil
+	})
+	return w, nil
 }
 
 func (s *server) removeSnapshot(c *gin.Context) error {

@@ -51,7 +51,20 @@ func (s *server) importVolume(c *gin.Context) (app.VolumeProgress, error) {
 
 	r := api.VolumeImport{Volume: key, Cell: c.Query("cell"), Replace: boolQuery(c, "replace")}
 	body := archiveOf(c)
-	return inTurn(c, &s.limits.copies, func(ctx context.Context) (app.VolumeProgress, error) { return s.cfg.Backups.Import(ctx, r, body) })
+	return inTurn(c, &s.limits.copies, func(ctx context.Context) (result app.VolumeProgress, err error) {
+		spec := onVolumeKeys(app.OperationImport, key)
+		spec.ClaimsNothing = !r.Replace
+		op, err := s.beginOperation(ctx, c, spec) // it needs its client, from which the archive is still arriving
+		if err != nil {
+			return result, err
+		}
+
+		err = op.Run(func(ctx context.Context) (err error) {
+			result, err = s.cfg.Backups.Import(ctx, r, body)
+			return err
+		})
+		return result, err
+	})
 }
 
 // uploadStallTimeout is how long a sender may pause.

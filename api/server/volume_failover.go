@@ -21,8 +21,10 @@ func (s *server) planVolumeFailover(c *gin.Context) (app.VolumeFailover, error) 
 	return s.cfg.VolumeFailovers.PlanFailover(c.Param("id"), c.Query("to"))
 }
 
-func (s *server) failOverVolume(c *gin.Context, r app.VolumeFailoverRequest) (job[app.VolumeFailover], error) {
-	return func(ctx context.Context, _ func(app.VolumeFailover)) (app.VolumeFailover, error) {
+func (s *server) failOverVolume(c *gin.Context, r app.VolumeFailoverRequest) (w work[app.VolumeFailover], err error) {
+	w.Spec = s.onVolumes(app.OperationFailover, c.Param("id"))
+	w.run = func(ctx context.Context, _ func(app.VolumeFailover)) (app.VolumeFailover, error) {
 		return s.cfg.VolumeFailovers.FailOver(ctx, c.Param("id"), r)
-	}, nil
+	}
+	return w, nil
 }

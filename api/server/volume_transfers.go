@@ -27,8 +27,10 @@ func copyJob[T any](s *server, run job[T]) job[T] {
 	}
 }
 
-func (s *server) moveVolume(c *gin.Context, r api.VolumeMoveRequest) (job[app.VolumeProgress], error) {
-	return copyJob(s, func(ctx context.Context, progress func(app.VolumeProgress)) (app.VolumeProgress, error) {
+func (s *server) moveVolume(c *gin.Context, r api.VolumeMoveRequest) (w work[app.VolumeProgress], err error) {
+	w.Spec = s.onVolumes(app.OperationMove, c.Param("id"))
+	w.run = copyJob(s, func(ctx context.Context, progress func(app.VolumeProgress)) (app.VolumeProgress, error) {
 		return app.VolumeProgress{Cell: r.Cell}, s.cfg.VolumeTransfers.MoveVolume(ctx, c.Param("id"), r.Cell, progress)
-	}), nil
+	})
+	return w, nil
 }

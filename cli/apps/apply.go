@@ -150,6 +150,13 @@ func (a *applyCmd) plan(ctx context.Context, files *apply.Files, o apply.Options
 	if a.st.CanPrompt() {
 		a.engine.Ask = a.st.Confirm
 	}
+
+	isDeploy := !o.Preview && !o.DepsOnly
+	if isDeploy {
+		if _, err := a.engine.Reserve(ctx, files); err != nil { // it ends with the deploy, or with the command
+			return nil, err
+		}
+	}
 	return a.engine.Prepare(ctx, files, o)
 }
 

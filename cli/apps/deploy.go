@@ -279,7 +279,7 @@ func (d *deployCmd) remember(dir, name, project string) {
 func (d *deployCmd) follow(ctx context.Context, begun app.Deploy) (app.Deploy, error) {
 	progress := d.st.Engine(d.brain).Progress
 	release, err := d.brain.FollowDeploy(ctx, begun.ID, func(text string) { apply.Relay(progress, text) })
-	if ctx.Err() != nil {
+	if ctx.Err() != nil && !errors.Is(context.Cause(ctx), client.ErrDetached) {
 		cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 		defer cancel()
 		if d.brain.CancelDeploy(cleanup, begun.ID) == nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lattice/api"
 	"lattice/api/client"
 	"lattice/app"
 	"lattice/app/human"
@@ -63,7 +64,7 @@ func newProjectStop(st *cmdutil.Streams) *cobra.Command {
 		Long:    "Stop all apps of a project, each before those that it depends on. Nothing is removed, and 'project start' starts them again.",
 		Example: st.Program + " project stop shop",
 	}, func(ctx context.Context, e *apply.Engine, p apply.ProjectContents) error {
-		if err := e.StopAll(ctx, p); err != nil {
+		if err := e.Brain.StopProject(ctx, p.Name); err != nil {
 			return err
 		}
 
@@ -84,7 +85,7 @@ func newProjectStart(st *cmdutil.Streams) *cobra.Command {
 		Long:    "Start all apps of a project, each after those that it depends on.",
 		Example: st.Program + " project start shop",
 	}, func(ctx context.Context, e *apply.Engine, p apply.ProjectContents) error {
-		if err := e.StartAll(ctx, p); err != nil {
+		if err := e.Brain.StartProject(ctx, p.Name); err != nil {
 			return err
 		}
 		st.Success(p.Name, "Started the project %s.", p.Name)
@@ -127,7 +128,14 @@ Variables, secrets, backups and users' rights always stay, so that the project c
 				return err
 			}
 		}
-		if err := e.RemoveAll(ctx, p, *volumes); err != nil {
+
+		var removal api.ProjectRemoval
+		for _, v := range p.Volumes {
+			if *volumes { // only those that the user was shown
+				removal.Volumes = append(removal.Volumes, v.ID)
+			}
+		}
+		if err := e.Brain.RemoveProject(ctx, p.Name, removal); err != nil {
 			return err
 		}
 

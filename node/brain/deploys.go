@@ -20,13 +20,15 @@ func (l *leader) openDeploys() (err error) {
 		Dir: filepath.Join(l.cfg.DataDir, "deploys"), Disk: l.disk, Store: l.store, Apps: appsAPI{l.sched, l}, Snapshots: l.snapshots,
 		Term: l.store.Term(), Scheduler: l.sched, Registry: l.images.Registry, CheckApp: l.checkRestore, CheckSecret: l.checkSecretUsers,
 		Caller: l.deployCaller, Users: l.directory.Users, Emit: l.journal.Emit, Log: l.log.With("part", "deploys"),
-		DomainURL: l.domainURL,
+		DomainURL:  l.domainURL,
+		Operations: l.operations,
 		WithEngine: func(ctx context.Context, who app.Principal, use func(*apply.Engine) error) error {
 			return l.forks.WithEngine(ctx, who, use)
 		},
 	})
 	if err == nil {
 		l.images.KeepFor(l.deploys)
+		l.operations.SetReleases(l.deploys)
 		l.snapshots.SetReleases(l.deploys)
 	}
 	return err
@@ -50,6 +52,9 @@ func (l *leader) checkRestore(ctx context.Context, now, earlier app.App) error {
 
 // serveDeploys lets deploys and forks use the API until ctx or the term ends. stop interrupts them, and waits for that.
 func (l *leader) serveDeploys(ctx context.Context, api http.Handler) (stop func()) {
+	l.operations.EndWith(ctx)
+	l.operations.EndWith(l.store.Term())
+
 	ctx, cancel := context.WithCancel(ctx)
 	unwatch := context.AfterFunc(l.store.Term(), cancel)
 	var serving sync.WaitGroup

@@ -43,6 +43,7 @@ import (
 	"lattice/node/replica/quorum"
 	"lattice/node/replica/state"
 	"lattice/node/run"
+	"lattice/operations"
 	"lattice/registry"
 	"lattice/router/certs"
 	"lattice/router/certs/dns01"
@@ -82,6 +83,8 @@ type leader struct {
 	tunnels      *tracker.Tunnels
 	routesReady  chan struct{} // closed when the routes are complete
 	inherited    bool          // the scheduler has the routes of the previous term
+
+	operations *operations.Runner
 
 	images    *images.Images
 	drains    *drain.Set
@@ -176,6 +179,10 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 	l.broker = exec.New(exec.Config{
 		Cells: l.sched.Cells, CellsChanged: l.sched.Changed, Emit: l.journal.Emit, Log: log.With("part", "sessions"),
 	})
+	l.operations, err = operations.Open(operations.Config{Store: l.store, Emit: l.journal.Emit, Log: log.With("part", "operations")})
+	if err != nil {
+		return nil, err
+	}
 	l.snapshots = volumesnapshots.New(l.sched, l.broker, l.journal.Emit, log.With("part", "snapshots"))
 	l.volumes = volumetransfer.New(l.sched, l.broker, l.snapshots)
 	if err = l.openBackups(); err != nil {
@@ -365,6 +372,7 @@ func (l *leader) serveAPI(ctx context.Context) error {
 		Brains: brainsAPI{l}, Users: usersAPI{l.directory, l}, Logins: l.logins, MetricsHistory: l.history, Web: web.Handler(),
 		Deploys: l.deploys, VolumeFailovers: l.sched.Volumes(), Backups: l.backups, Uploads: l.pushes, Settings: settingsAPI{l},
 		Forks: l.forks, ForkIndex: l.directory.Forks, Previews: l.previews, Drills: l.drills, OnWrongPassword: l.noteWrongPassword,
+		Operations: l.operations,
 	}))
 	defer l.serveDeploys(ctx, handler)()
 

@@ -72,6 +72,8 @@ var validBodies = map[string]string{
 	"POST /tasks":                                    `{"name": "NAME", "replace": "finished", "spec": {"image": "cluster/shop/web"}}`,
 	"POST /tasks/:name/cancel":                       ``,
 	"DELETE /tasks/:name":                            ``,
+	"POST /operations/:id/cancel":                    ``,
+	"POST /deploys/reserve":                          `{"project": "NAME", "key": "key"}`,
 	"POST /schedules":                                `{"name": "NAME", "cron": "@yearly", "task": {"spec": {"image": "cluster/shop/web"}}}`,
 	"DELETE /schedules/:name":                        ``,
 	"POST /builds":                                   `{"image": "NAME", "project": "shop"}`,

@@ -200,6 +200,8 @@ func releaseLosesItsClient(r *releasing) {
 
 func releaseIsRepeated(r *releasing) {
 	r.beginHalf()
+	files := must(apply.Load(r.t.Context(), r.source))(r.t)
+	must(r.engine.Reserve(r.t.Context(), files))(r.t)() // waits until the brain has undone the lost release
 	r.up(2, "")
 	time.Sleep(2 * app.ReleaseLease)
 	r.expect(2)

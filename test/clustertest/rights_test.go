@@ -78,6 +78,8 @@ admin editor viewer shop-editor shop-viewer:
 	GET /log-drains
 	GET /deploys
 	GET /deploys/:id
+	GET /operations
+	GET /operations/:id
 	GET /projects/:name/contents
 	GET /forks
 	GET /forks/:name
@@ -161,6 +163,7 @@ admin editor shop-editor:
 	POST /deploys/upload
 	POST /deploys/template
 	PUT /volume-imports/:name
+	POST /deploys/reserve
 	POST /deploys/begin
 	POST /deploys/rollback
 	POST /deploys/:id/report
@@ -172,6 +175,7 @@ admin editor shop-editor:
 	POST /projects/:name/start
 	POST /projects/:name/remove
 	POST /deploys/:id/cancel
+	POST /operations/:id/cancel
 	POST /alert-receivers
 	DELETE /alert-receivers/:name
 	POST /alert-receivers/:name/test

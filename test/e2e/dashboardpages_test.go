@@ -19,7 +19,7 @@ func dashboardPages() []aPage {
 		{"task", "/tasks/once", "Attempts"}, {"schedules", "/schedules", "nightly"},
 		{"cells", "/cells", "alive"}, {"cell", "/cells/c1", "Instances"}, {"routes", "/routes", "hello"}, {"images", "/images", "cluster/box"},
 		{"volumes", "/volumes", "keeper/data/0"}, {"quotas", "/quotas", "default"},
-		{"events", "/events", "app.created"}, {"people", "/people", "ann"},
+		{"events", "/events", "app.created"}, {"people", "/people", "ann"}, {"operations", "/operations", "long work"},
 		{"alerts", "/alerts", "Receivers"}, {"account", "/account", "Named tokens"}, {"catalog", "/catalog", "No catalogue"},
 	}
 }

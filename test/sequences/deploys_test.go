@@ -21,12 +21,17 @@ func isLocal(way string) bool { return way == "up" || way == "apply" }
 
 func (r *run) canDeploy(way string) bool { return way != "up" || !r.source.has("members") }
 
-// deploy writes a version of the file and deploys it. If that succeeds, it's what the user expects from then on.
-func (r *run) deploy(way string, next source) error {
+// write puts a version of the file into the project's directory.
+func (r *run) write(next source) {
 	if text := next.file(); text != r.written {
 		must(r.t, r.sh("cat >%s <<EOF\n%sEOF", next.fileName(), text))
 		r.written = text
 	}
+}
+
+// deploy writes a version of the file and deploys it. If that succeeds, it's what the user expects from then on.
+func (r *run) deploy(way string, next source) error {
+	r.write(next)
 
 	if r.way == "" {
 		r.mounted = isLocal(way)
@@ -64,7 +69,7 @@ func (r *run) send(way string) error {
 
 	switch way {
 	case "up":
-		return r.sh("ltc compose up -d --remove-orphans --yes")
+		return r.sh(composeUp)
 	case "apply":
 		return r.sh("ltc apply -f %s --project %s --set %[2]s --prune --force", file, project)
 	case "push":

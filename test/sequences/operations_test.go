@@ -69,6 +69,12 @@ func operations() []operation {
 		{name: "pause", possible: (*run).canPause, do: (*run).pause},
 		{name: "backup-at-rest", possible: (*run).canBackUp, do: (*run).backUpAtRest},
 		{name: "during-backup", variants: []string{"stop", "restart", "exec"}, possible: (*run).canMeetBackup, do: (*run).duringBackup},
+		{
+			name:     "overlap",
+			variants: strings.Fields("up backup killed-up killed-convert"),
+			possible: (*run).canOverlap,
+			do:       (*run).overlap,
+		},
 		{name: "colleague", variants: []string{"removed", "demoted"}, do: (*run).colleagueLeaves},
 		{name: "ci-token", do: (*run).scaleWithNamedToken},
 		{name: "template", do: (*run).deployTemplate},

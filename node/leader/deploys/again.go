@@ -110,7 +110,7 @@ func (r *Runner) sourceFor(d app.Deploy) (*app.ReleaseSource, error) {
 	return c.source, err
 }
 
-// isDeployingLocally reports whether a local command, which takes no turn, is deploying a set.
+// isDeployingLocally reports whether a local command has deployed a set, and its rollouts have yet to end.
 func (r *Runner) isDeployingLocally(project, set string) bool {
 	return slices.ContainsFunc(r.recordsOf(project), func(rec record) bool { return rec.Name == set && rec.Trigger.IsLocal() && !rec.Ended() })
 }

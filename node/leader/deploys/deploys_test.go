@@ -22,6 +22,7 @@ import (
 	"lattice/app"
 	"lattice/internal/diskspace"
 	"lattice/internal/table"
+	"lattice/operations"
 	"lattice/test/needs"
 )
 
@@ -32,8 +33,9 @@ func newRunner(t *testing.T) *Runner {
 		Caller: func(user string) (app.Principal, bool) {
 			return app.Principal{Name: user, Role: app.RoleAdmin}, true
 		},
-		Users: func() []api.UserStatus { return nil },
-		Term:  t.Context(), Log: slog.New(slog.DiscardHandler),
+		Operations: operations.InMemory(func(app.Event) {}, slog.New(slog.DiscardHandler)),
+		Users:      func() []api.UserStatus { return nil },
+		Term:       t.Context(), Log: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		t.Fatal(err)

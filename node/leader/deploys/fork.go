@@ -20,6 +20,7 @@ func (r *Runner) HasProject(project string) bool {
 
 // CancelAll cancels the deploys of a project, and waits until they have ended.
 func (r *Runner) CancelAll(ctx context.Context, project string) error {
+	r.cancelReservations(project)
 	all := r.Deploys(project)
 	for _, d := range all {
 		_ = r.Cancel(app.System(), d.ID) // most have ended

@@ -3,8 +3,6 @@ package deploys
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"fmt"
 	"slices"
 	"time"
@@ -229,25 +227,13 @@ func (r *Runner) editEntries(l *live, subjects []subject, edit func(e *entry, is
 	return r.cfg.Store.Write(b)
 }
 
-// releaseID returns the ID of the release of a project to which a request belongs, or "". The ID of a local release
-// depends on the user, so nobody can add to somebody else's.
-func releaseID(ctx context.Context, project string) string {
-	who := app.PrincipalFromContext(ctx)
-	key := app.ReleaseKeyFromContext(ctx)
-	if who.Deploy != nil || key == "" {
-		return who.DeployRights().ID
-	}
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", who.ID, who.Name, project, key))
-	return hex.EncodeToString(sum[:6])
-}
-
 func errEnded(d app.Deploy) error {
 	return app.Conflict("release %d of %s has ended: 'ltc release show %s' says why", d.Number, d.Project, d.ID)
 }
 
 // track calls change, through the journal if the request belongs to a release.
 func (r *Runner) track(ctx context.Context, project string, subjects []subject, change func() error) error {
-	d, l, isLive := r.find(releaseID(ctx, project))
+	d, l, isLive := r.find(app.ReleaseID(ctx, project))
 	switch {
 	case d.Project != project:
 		return change()
@@ -259,7 +245,7 @@ func (r *Runner) track(ctx context.Context, project string, subjects []subject, 
 
 // trackApp is track for one app. One-off containers, such as hooks, belong to no release.
 func (r *Runner) trackApp(ctx context.Context, name string, change func() (app.App, error)) (a app.App, err error) {
-	if releaseID(ctx, app.ProjectOf(name)) == "" {
+	if app.ReleaseID(ctx, app.ProjectOf(name)) == "" {
 		return change()
 	}
 	if now := r.appNow(name); now != nil && now.Origin.OneOff {

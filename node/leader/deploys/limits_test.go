@@ -14,8 +14,11 @@ import (
 // openRelease returns a release of the project shop that lasts until the test ends.
 func openRelease(t *testing.T, r *Runner, id string) *live {
 	rec := record{Deploy: app.Deploy{ID: id, Project: "shop", State: app.DeployRunning}}
-	l, err := r.launch(rec, nil, func(ctx context.Context, _ *live) { <-ctx.Done() })
+	l, err := r.newLive(rec)
 	if err != nil {
+		t.Fatal(err)
+	}
+	if err := r.launch(l, func(ctx context.Context, _ *live) { <-ctx.Done() }); err != nil {
 		t.Fatal(err)
 	}
 	return l
@@ -23,7 +26,7 @@ func openRelease(t *testing.T, r *Runner, id string) *live {
 
 func TestEndingReleaseTakesNoOtherSource(t *testing.T) {
 	r := newRunner(t)
-	l := openRelease(t, r, releaseID(app.WithReleaseKey(t.Context(), "key"), "shop"))
+	l := openRelease(t, r, app.ReleaseID(app.WithReleaseKey(t.Context(), "key"), "shop"))
 	l.seal()
 
 	forged := &app.ReleaseSource{Author: app.SourceAuthor{User: app.AdminName, Trigger: app.TriggerUp}}

@@ -13,18 +13,20 @@ import (
 	"lattice/internal/notify"
 	"lattice/internal/ratelimit"
 	"lattice/internal/table"
+	"lattice/operations"
 )
 
 // A live is a release that hasn't ended.
 type live struct {
 	output
+	op      *operations.Op
 	project string
 	cancel  context.CancelCauseFunc
 	started bool                   // guarded by Runner.mu
 	reports chan app.ReleaseReport // from the client of a local release
 	done    chan struct{}          // closed at the end of the release, or of the term
 
-	turn func() // ends the turn that the release has in its project, if any; only for its goroutine
+	turn func() // gives up the claim and the slot that the release has, if any; only for its goroutine
 
 	variables app.VariablesChange // see Request; only for its goroutine
 	again     *app.ReleaseSource  // likewise
@@ -94,14 +96,14 @@ func (l *live) content() content {
 	return content{source: l.source, journal: slices.Clone(l.journal)}
 }
 
-// launch numbers and stores a new release, and calls run in the background.
-func (r *Runner) launch(rec record, source *app.ReleaseSource, run func(context.Context, *live)) (*live, error) {
-	release, ok := r.open.TryAcquire(app.UserOf(rec.User))
+// launch numbers and stores a new release, and calls run in the background. If that fails, it ends the release's operation.
+func (r *Runner) launch(l *live, run func(context.Context, *live)) error {
+	user := l.rec.User
+	release, ok := r.open.TryAcquire(app.UserOf(user))
 	if !ok {
-		return nil, api.Errorf(api.ErrTooManyRequests, "%s has %d releases that haven't ended: wait for them", rec.User, maxOpenPerUser)
+		return l.op.End(api.Errorf(api.ErrTooManyRequests, "%s has %d releases that haven't ended: wait for them", user, maxOpenPerUser))
 	}
 
-	l := &live{rec: rec, source: source}
 	err := r.goLive(l, r.saveLive, func(ctx context.Context, l *live) {
 		defer release()
 		run(ctx, l)
@@ -109,22 +111,23 @@ func (r *Runner) launch(rec record, source *app.ReleaseSource, run func(context.
 	if err != nil {
 		release()
 	}
-	return l, err
+	return err
 }
 
 // reopen is launch for a stored release.
-func (r *Runner) reopen(rec record, run func(context.Context, *live)) (*live, error) {
-	c, err := r.contentOf(rec.ID)
+func (r *Runner) reopen(l *live, run func(context.Context, *live)) error {
+	c, err := r.contentOf(l.rec.ID)
 	if err != nil {
-		return nil, err
+		return l.op.End(err)
 	}
-	for _, old := range rec.Before {
+	for _, old := range l.rec.Before {
 		c.journal = append(c.journal, entry{subject: subject{ofApp, old.Name}, Before: old.state})
 	}
 
-	l := &live{rec: rec, source: c.source, journal: c.journal}
-	l.load(r.storedOutput(rec.ID))
-	return l, r.goLive(l, func(*live) error { return nil }, run)
+	l.source = c.source
+	l.journal = c.journal
+	l.load(r.storedOutput(l.rec.ID))
+	return r.goLive(l, func(*live) error { return nil }, run)
 }
 
 // goLive makes l known, and calls run in the background unless prepare fails.
@@ -136,7 +139,6 @@ func (r *Runner) goLive(l *live, prepare func(*live) error, run func(context.Con
 	l.cancel = cancel
 	l.reports = make(chan app.ReleaseReport)
 	l.done = make(chan struct{})
-	takesNoTurn := (l.rec.Trigger.IsLocal() || l.rec.Trigger == app.TriggerUpdate) && !l.rec.Unattended
 
 	r.mu.Lock()
 	switch {
@@ -144,8 +146,8 @@ func (r *Runner) goLive(l *live, prepare func(*live) error, run func(context.Con
 		err = errStopping
 	case r.running[id] != nil:
 		err = errBusy(l.rec.Project)
-	case r.takedowns[l.project] && takesNoTurn:
-		err = errTakedown(l.project)
+	case l.op.Context().Err() != nil: // from here on, a cancellation finds l
+		err = context.Cause(l.op.Context())
 	default:
 		r.running[id] = l
 		r.wg.Add(1)
@@ -153,7 +155,7 @@ func (r *Runner) goLive(l *live, prepare func(*live) error, run func(context.Con
 	r.mu.Unlock()
 	if err != nil {
 		cancel(nil)
-		return err
+		return l.op.End(err)
 	}
 
 	end := func() {
@@ -161,6 +163,7 @@ func (r *Runner) goLive(l *live, prepare func(*live) error, run func(context.Con
 		r.mu.Lock()
 		delete(r.running, id)
 		r.mu.Unlock()
+		_ = l.op.End(nil) // the release has the result
 		close(l.done)
 		r.wg.Done()
 	}
@@ -180,8 +183,14 @@ func (r *Runner) goLive(l *live, prepare func(*live) error, run func(context.Con
 // rollout. A deploy on the brain is undone, even if it is tried again: the next attempt would otherwise have nothing to
 // do, and succeed without knowing whether the changes work.
 func (r *Runner) resume(rec record) error {
+	l, err := r.newLive(rec)
+	if err != nil {
+		return err
+	}
+	l.turn = l.op.Resume()
+
 	r.resuming.Add(1)
-	_, err := r.reopen(rec, func(ctx context.Context, l *live) {
+	err = r.reopen(l, func(ctx context.Context, l *live) {
 		resumed := sync.OnceFunc(r.resuming.Done)
 		defer resumed()
 		select {
@@ -201,6 +210,7 @@ func (r *Runner) resume(rec record) error {
 			return
 		case isOfLeader && r.confirmRestore(l) && l.seal().isComplete(rec.Planned):
 			resumed()
+			l.endTurn()
 			r.conclude(l, r.awaitVerdict(ctx, l.seal()))
 			return
 		}
@@ -209,15 +219,10 @@ func (r *Runner) resume(rec record) error {
 		if r.term.Err() != nil {
 			return
 		}
+		l.turn = nil // the claim lasts until the operation ends, so that the next deploy starts from the former versions
 		r.finish(l, failure)
-		if len(rolling) == 0 {
-			return
-		}
-		if release, ok := r.projects.TryAcquire(rec.Project); ok { // the next deploy starts from the former versions
-			defer release()
-			resumed()
-			r.awaitRollouts(rolling)
-		}
+		resumed()
+		r.awaitRollouts(rolling)
 	})
 	if err != nil {
 		r.resuming.Done()
@@ -230,7 +235,7 @@ func (r *Runner) conclude(l *live, err error) {
 	if err == nil {
 		err = r.commitVariables(l)
 	}
-	if err != nil && r.term.Err() == nil && len(l.seal()) > 0 {
+	if err != nil && r.term.Err() == nil && len(l.seal())+len(l.record().Converting) > 0 {
 		l.edit(func(rec *record) { rec.Failure = excerpt(err.Error(), maxErrorBytes) })
 		if err := r.saveLive(l); err != nil && r.term.Err() == nil {
 			r.cfg.Log.Warn("can't record the failure of a release", "release", l.record().ID, "err", err)
@@ -258,6 +263,7 @@ func (r *Runner) finish(l *live, err error) app.Deploy {
 	rec.EndedAt = time.Now().UTC()
 	rec.Before = nil
 	rec.Planned = nil
+	rec.Converting = nil
 	rec.Failure = ""
 	rec.CancelledByAdmin = false
 

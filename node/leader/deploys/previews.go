@@ -32,7 +32,7 @@ func (r *Runner) acquireTurn(ctx context.Context, d app.Deploy) (release func(),
 		return r.turnsFor(d).acquire(ctx, app.UserOf(d.User))
 	}
 
-	releaseParent, err := r.projects.Acquire(ctx, "previews of "+f.Parent) // so that no project takes all
+	releaseParent, err := r.previewParents.Acquire(ctx, f.Parent) // so that no project takes all
 	if err != nil {
 		return nil, err
 	}

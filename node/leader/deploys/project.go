@@ -1,18 +1,16 @@
 package deploys
 
 import (
-	"cmp"
 	"context"
 	"slices"
-	"time"
 
 	"lattice/api"
 	"lattice/app"
 	"lattice/apply"
-	"lattice/internal/backoff"
+	"lattice/operations"
 )
 
-// This file does what 'ltc project stop', 'start' and 'remove' do, for clients that have no engine.
+// This file stops, starts and removes projects. The callers have the project's claim.
 
 // ProjectContents implements server.ProjectLifecycle.
 func (r *Runner) ProjectContents(ctx context.Context, project string) (api.ProjectContents, error) {
@@ -21,14 +19,11 @@ func (r *Runner) ProjectContents(ctx context.Context, project string) (api.Proje
 
 // StopProject implements server.ProjectLifecycle.
 func (r *Runner) StopProject(ctx context.Context, project string) (api.ProjectContents, error) {
-	return r.takeDown(ctx, project, func(ctx context.Context, e *apply.Engine, p apply.ProjectContents) error { return e.StopAll(ctx, p) })
+	return r.onProject(ctx, project, func(ctx context.Context, e *apply.Engine, p apply.ProjectContents) error { return e.StopAll(ctx, p) })
 }
 
 // StartProject implements server.ProjectLifecycle.
 func (r *Runner) StartProject(ctx context.Context, project string) (api.ProjectContents, error) {
-	if err := r.checkNoTakedown(project); err != nil {
-		return api.ProjectContents{}, err
-	}
 	return r.onProject(ctx, project, func(ctx context.Context, e *apply.Engine, p apply.ProjectContents) error { return e.StartAll(ctx, p) })
 }
 
@@ -38,7 +33,7 @@ func (r *Runner) RemoveProject(ctx context.Context, project string, volumes []st
 		return api.ProjectContents{}, app.Invalid("%s is a fork: 'ltc fork remove %[1]s' removes it with its data", project)
 	}
 
-	return r.takeDown(ctx, project, func(ctx context.Context, e *apply.Engine, p apply.ProjectContents) error {
+	return r.onProject(ctx, project, func(ctx context.Context, e *apply.Engine, p apply.ProjectContents) error {
 		p.Volumes = slices.DeleteFunc(p.Volumes, func(v app.VolumeStatus) bool { return !slices.Contains(volumes, v.ID) })
 		return e.RemoveAll(ctx, p, len(p.Volumes) > 0)
 	})
@@ -47,78 +42,15 @@ func (r *Runner) RemoveProject(ctx context.Context, project string, volumes []st
 // A projectAction changes a project, which has the contents p.
 type projectAction func(ctx context.Context, e *apply.Engine, p apply.ProjectContents) error
 
-// unattendedTakedownTime is how long a takedown continues after its client has left. Nobody can cancel it then, and an app that
-// doesn't stop must not block the project's deploys for long.
-const unattendedTakedownTime = 5 * time.Minute
-
-// takeDown is onProject for actions that stop apps, which a release would bring back. The error is an ErrConflict if a release is
-// running. Meanwhile, deploys on the brain wait, and local ones are refused.
-func (r *Runner) takeDown(request context.Context, project string, do projectAction) (api.ProjectContents, error) {
-	if err := r.beginTakedown(project); err != nil {
-		return api.ProjectContents{}, err
-	}
-	defer r.endTakedown(project)
-
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(request), deployTimeout)
-	defer cancel()
-	defer context.AfterFunc(r.term, cancel)()
-	defer context.AfterFunc(request, func() {
-		backoff.Sleep(ctx, unattendedTakedownTime)
-		cancel()
-	})()
-
-	release, err := r.projects.Acquire(ctx, project)
-	if err != nil {
-		return api.ProjectContents{}, err
-	}
-	defer release()
-
-	return r.onProject(ctx, project, do)
+// A projectProgress passes what an engine does on to the output of an operation, which may be nil.
+type projectProgress struct {
+	apply.Silent
+	op *operations.Op
 }
 
-func (r *Runner) beginTakedown(project string) error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-
-	if r.takedowns[project] {
-		return errTakedown(project)
-	}
-	for id, l := range r.running {
-		rec, isStored := r.records.Get(id)
-		if l.project == project && (!isStored || !rec.Ended()) {
-			return errBusy(project)
-		}
-	}
-
-	r.takedowns[project] = true
-	return nil
-}
-
-func (r *Runner) endTakedown(project string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	delete(r.takedowns, project)
-}
-
-// checkNoTakedown returns an ErrConflict while a project is being stopped or removed.
-func (r *Runner) checkNoTakedown(project string) error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-
-	if r.takedowns[project] {
-		return errTakedown(project)
-	}
-	return nil
-}
-
-// errTurnTaken says what has a project's turn.
-func (r *Runner) errTurnTaken(project string) error {
-	return cmp.Or(r.checkNoTakedown(project), errBusy(project))
-}
-
-func errTakedown(project string) error {
-	return app.Conflict("the project %s is being stopped or removed: try again when its apps have stopped", project)
-}
+func (p projectProgress) Info(format string, args ...any)       { p.op.Printf(format, args...) }
+func (p projectProgress) Warn(format string, args ...any)       { p.op.Printf("warning: "+format, args...) }
+func (p projectProgress) Success(_, format string, args ...any) { p.op.Printf(format, args...) }
 
 // onProject calls do with the rights of the principal of ctx, and returns what the project has afterwards.
 func (r *Runner) onProject(ctx context.Context, project string, do projectAction) (api.ProjectContents, error) {
@@ -126,8 +58,12 @@ func (r *Runner) onProject(ctx context.Context, project string, do projectAction
 		return api.ProjectContents{}, err
 	}
 
+	ctx, cancel := context.WithTimeout(ctx, deployTimeout)
+	defer cancel()
+
 	var p apply.ProjectContents
 	err := r.cfg.WithEngine(r.term, app.PrincipalFromContext(ctx), func(e *apply.Engine) (err error) {
+		e.Progress = projectProgress{op: operations.FromContext(ctx)}
 		if p, err = e.ReadProject(ctx, project); err != nil {
 			return err
 		}

@@ -1,11 +1,13 @@
 package deploys
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
 	"lattice/app"
 	"lattice/internal/table"
+	"lattice/operations"
 )
 
 // Purge implements server.Variables.
@@ -13,12 +15,13 @@ func (r *Runner) Purge(project string) error {
 	if err := (app.Project{Name: project}).Validate(); err != nil {
 		return err
 	}
-	release, ok := r.projects.TryAcquire(project)
-	if !ok {
-		return r.errTurnTaken(project)
-	}
-	defer release()
 
+	spec := operations.Spec{Kind: app.OperationPurge, Projects: []string{project}, Unrecorded: true}
+	return r.cfg.Operations.Run(r.term, spec, func(context.Context) error { return r.purge(project) })
+}
+
+// purge is Purge for a caller that has the project's claim.
+func (r *Runner) purge(project string) error {
 	all := r.recordsOf(project)
 	if slices.ContainsFunc(all, func(rec record) bool { return !rec.Ended() }) {
 		return errBusy(project)

@@ -92,7 +92,7 @@ func rewind(now, then app.App, later journal) app.App {
 	return a
 }
 
-// planRollback returns the plan for a request. To carry it out, the caller must have the project's turn.
+// planRollback returns the plan for a request. To carry it out, the caller must have the project's claim.
 func (r *Runner) planRollback(req app.ProjectRollback) (p rollback, err error) {
 	all := r.recordsOf(req.Project)
 	p.ProjectRollback = req
@@ -282,31 +282,31 @@ func (r *Runner) allowedRollback(ctx context.Context, req app.ProjectRollback, c
 }
 
 // RollBack implements server.Deploys.
-func (r *Runner) RollBack(ctx context.Context, req app.ProjectRollback, check func(before, after app.App) error) (_ app.Deploy, err error) {
+func (r *Runner) RollBack(ctx context.Context, req app.ProjectRollback, check func(before, after app.App) error) (app.Deploy, error) {
 	if err := (app.Project{Name: req.Project}).Validate(); err != nil {
-		return app.Deploy{}, err
-	}
-	release, ok := r.projects.TryAcquire(req.Project)
-	if !ok {
-		return app.Deploy{}, r.errTurnTaken(req.Project)
-	}
-	defer func() {
-		if err != nil {
-			release()
-		}
-	}()
-
-	p, err := r.allowedRollback(ctx, req, check)
-	if err != nil {
 		return app.Deploy{}, err
 	}
 
 	who := app.PrincipalFromContext(ctx)
-	rec := record{Members: p.target.Members, SourceDigest: cmp.Or(p.target.SourceDigest, digestOf(nil)), RolledBack: true}
-	rec.Deploy = newDeploy(Request{
-		Project: req.Project, Name: p.target.Name, User: who.Name, UserID: who.ID, Trigger: app.TriggerRollback,
-		Repository: p.target.Repository, Commit: p.target.Commit, Subject: p.target.Subject,
-	})
+	d := newDeploy(Request{Project: req.Project, User: who.Name, UserID: who.ID, Trigger: app.TriggerRollback})
+	l, err := r.newClaimed(ctx, record{Deploy: d})
+	if err != nil {
+		return app.Deploy{}, err
+	}
+
+	p, err := r.allowedRollback(ctx, req, check)
+	if err != nil {
+		return app.Deploy{}, l.op.End(err)
+	}
+
+	rec := &l.rec
+	rec.Members = p.target.Members
+	rec.SourceDigest = cmp.Or(p.target.SourceDigest, digestOf(nil))
+	rec.RolledBack = true
+	rec.Name = p.target.Name
+	rec.Repository = p.target.Repository
+	rec.Commit = p.target.Commit
+	rec.Subject = p.target.Subject
 	rec.State = app.DeployRunning
 	rec.AwaitsData = req.RestoreData
 	rec.RollbackTo = p.target.Number
@@ -316,9 +316,8 @@ func (r *Runner) RollBack(ctx context.Context, req app.ProjectRollback, check fu
 	}
 	rec.Apps = slices.Concat(rec.Planned, p.surplus)
 
-	l, err := r.launch(rec, p.source, func(ctx context.Context, l *live) {
-		l.turn = release
-		defer l.endTurn()
+	l.source = p.source
+	err = r.launch(l, func(ctx context.Context, l *live) {
 		ctx, cancel := context.WithTimeoutCause(app.WithPrincipal(ctx, who), deployTimeout, errTooSlow)
 		defer cancel()
 		r.conclude(l, r.goBack(ctx, l, p))

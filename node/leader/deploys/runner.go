@@ -35,6 +35,7 @@ import (
 	"lattice/internal/ratelimit"
 	"lattice/internal/safefs"
 	"lattice/internal/table"
+	"lattice/operations"
 	"lattice/registry"
 	"lattice/scheduler"
 )
@@ -91,6 +92,8 @@ type Config struct {
 	Store table.Store
 	Apps  server.Apps
 
+	Operations *operations.Runner
+
 	Term      context.Context // ends when the brain no longer leads
 	Scheduler *scheduler.Scheduler
 	Registry  *registry.Registry
@@ -126,16 +129,16 @@ type Runner struct {
 	term     context.Context
 	endTerm  context.CancelCauseFunc
 
-	projects, open, planners ratelimit.Slots[string]
-	plans, previewTurns      ratelimit.Slots[struct{}]
-	turns, rehearsalTurns    turns
+	previewParents, open, planners ratelimit.Slots[string]
+	plans, previewTurns            ratelimit.Slots[struct{}]
+	turns, rehearsalTurns          turns
 
-	mu        sync.Mutex       // guards running, takedowns, movedTags, builds, and additions to wg
-	running   map[string]*live // by ID, including queued deploys
-	takedowns map[string]bool  // the projects that are being stopped or removed
-	movedTags map[api.TagName]movedTag
-	builds    map[string]tagsBeforeBuild // by repository
-	wg        sync.WaitGroup
+	mu           sync.Mutex              // guards running, reservations, movedTags, builds, and additions to wg
+	running      map[string]*live        // by ID, including queued deploys
+	reservations map[string]*reservation // by the ID of their release
+	movedTags    map[api.TagName]movedTag
+	builds       map[string]tagsBeforeBuild // by repository
+	wg           sync.WaitGroup
 }
 
 var (
@@ -153,16 +156,17 @@ func Open(cfg Config) (*Runner, error) {
 		return nil, err
 	}
 
-	r := &Runner{cfg: cfg, records: records, serving: make(chan struct{}), running: map[string]*live{}, takedowns: map[string]bool{}}
+	r := &Runner{cfg: cfg, records: records, serving: make(chan struct{}), running: map[string]*live{}}
 	if r.variables, err = table.Open[variablesRow](cfg.Store, variablesKind); err != nil {
 		return nil, err
 	}
 
 	r.store = store
+	r.reservations = map[string]*reservation{}
 	r.wired = make(chan struct{})
 	r.movedTags = map[api.TagName]movedTag{}
 	r.builds = map[string]tagsBeforeBuild{}
-	r.projects.PerKey = 1
+	r.previewParents.PerKey = 1
 	r.open.PerKey = maxOpenPerUser
 	r.planners.PerKey = 1
 	r.previewTurns.PerKey = maxRunningPreviews
@@ -236,7 +240,7 @@ func (r *Runner) user(name, id string) (app.Principal, error) {
 func newDeploy(req Request) app.Deploy {
 	subject, _, _ := strings.Cut(req.Subject, "\n")
 	return app.Deploy{
-		ID: strings.ReplaceAll(app.NewGUID(), "-", "")[:12], Project: req.Project, Name: cmp.Or(req.Name, req.Project),
+		ID: operations.NewID(), Project: req.Project, Name: cmp.Or(req.Name, req.Project),
 		Trigger: req.Trigger, User: req.User, Repository: req.Repository, Commit: req.Commit, Subject: excerpt(subject, maxSubjectBytes),
 		UserID: req.UserID, State: app.DeployQueued, CreatedAt: time.Now().UTC(),
 	}
@@ -312,8 +316,11 @@ func (r *Runner) start(req Request) (app.Deploy, *live, error) {
 		return d, nil, err
 	}
 
-	l, err := r.launch(record{Deploy: d}, nil, func(ctx context.Context, l *live) { r.deploy(ctx, req, l) })
+	l, err := r.newLive(record{Deploy: d})
 	if err != nil {
+		return d, nil, err
+	}
+	if err := r.launch(l, func(ctx context.Context, l *live) { r.deploy(ctx, req, l) }); err != nil {
 		return d, nil, err
 	}
 	return l.record().Deploy, l, nil
@@ -322,8 +329,7 @@ func (r *Runner) start(req Request) (app.Deploy, *live, error) {
 // deploy waits for its turn, runs the engine, and records the result.
 func (r *Runner) deploy(ctx context.Context, req Request, l *live) {
 	d := l.record().Deploy
-	release, err := r.awaitTurn(ctx, d, &l.output)
-	l.turn = release
+	err := r.awaitTurn(ctx, l)
 	defer l.endTurn()
 	if err = cmp.Or(err, r.checkBranch(req), r.checkEdit(req)); err == nil {
 		req.again, err = r.sourceFor(d)
@@ -361,33 +367,34 @@ func (r *Runner) deploy(ctx context.Context, req Request, l *live) {
 	r.conclude(l, err)
 }
 
-// awaitTurn returns when d may run. release must be called also after an error.
-func (r *Runner) awaitTurn(ctx context.Context, d app.Deploy, out *output) (release func(), err error) {
-	var held []func()
-	release = func() {
-		for _, f := range held {
-			f()
-		}
-	}
-
-	hold := func(f func(), err error) bool {
-		if err == nil {
-			held = append(held, f)
-		}
-		return err == nil
-	}
-	defer time.AfterFunc(time.Second, func() { out.printf("Waiting for other deploys to finish…") }).Stop()
-
+// awaitTurn returns when l has its project's claim, and may run beside the deploys of other projects. The caller must call l.endTurn,
+// also after an error.
+func (r *Runner) awaitTurn(ctx context.Context, l *live) error {
 	select {
 	case <-r.serving:
 	case <-ctx.Done():
+		return context.Cause(ctx)
 	}
 
-	if ctx.Err() == nil && hold(r.projects.Acquire(ctx, d.Project)) && hold(r.acquireTurn(ctx, d)) {
-		_, err := r.caller(d)
-		return release, err
+	releaseClaim, err := l.op.Claim(ctx)
+	if err != nil {
+		return cmp.Or(context.Cause(ctx), err)
 	}
-	return release, context.Cause(ctx)
+	l.turn = releaseClaim
+
+	d := l.record().Deploy
+	defer time.AfterFunc(time.Second, func() { l.printf("Waiting for the deploys of other projects to finish…") }).Stop()
+	releaseSlot, err := r.acquireTurn(ctx, d)
+	if err != nil {
+		return context.Cause(ctx)
+	}
+	l.turn = func() {
+		releaseSlot()
+		releaseClaim()
+	}
+
+	_, err = r.caller(d)
+	return err
 }
 
 // Fail records a deploy that failed before starting.

@@ -23,7 +23,7 @@ func (r *Runner) Begin(ctx context.Context, req app.ReleaseRequest) (app.Deploy,
 	}
 
 	who := app.PrincipalFromContext(ctx)
-	id := releaseID(app.WithReleaseKey(ctx, req.Key), req.Project)
+	id := app.ReleaseID(app.WithReleaseKey(ctx, req.Key), req.Project)
 	describe := func(rec *record) {
 		rec.Apps = slices.Concat(req.Changed, req.Removed)
 		rec.Planned = req.Changed
@@ -57,8 +57,13 @@ func (r *Runner) Begin(ctx context.Context, req app.ReleaseRequest) (app.Deploy,
 		return app.Deploy{}, nil
 	}
 
-	l, err := r.launch(rec, req.Source, r.supervise)
+	rec.Converting = r.runningRevisions(req.Converting)
+	l, err := r.newLocal(ctx, rec)
 	if err != nil {
+		return app.Deploy{}, err
+	}
+	l.source = req.Source
+	if err := r.launch(l, r.supervise); err != nil {
 		return app.Deploy{}, err
 	}
 	if err := cmp.Or(r.adoptTags(l), r.protectData(ctx, l, req.Data)); err != nil {
@@ -72,7 +77,7 @@ func (r *Runner) Begin(ctx context.Context, req app.ReleaseRequest) (app.Deploy,
 const maxDependencies = 5000
 
 func validateRelease(req app.ReleaseRequest) error {
-	names := slices.Concat(req.Apps, req.Changed, req.Removed)
+	names := slices.Concat(req.Apps, req.Changed, req.Removed, req.Converting)
 	needs := 0
 	for _, u := range req.Data {
 		needs += len(u.Needs)
@@ -169,22 +174,16 @@ func (r *Runner) supervise(ctx context.Context, l *live) {
 	case report.Progress == app.ReleaseFailed:
 		err = errors.New(cmp.Or(report.Error, "the command has failed"))
 	case report.Progress == app.ReleaseSent, j.isComplete(rec.Planned):
+		l.endTurn() // a canary may wait for days, and a deploy may be needed to repair a rollout
 		err = r.awaitVerdict(ctx, j)
 		l.edit(func(rec *record) { rec.Unattended = err != nil })
-	case report.Progress == app.ReleaseStopped, r.isSuperseded(rec): // such as by the same command, which relies on the changes
+	case report.Progress == app.ReleaseStopped:
 		r.finish(l, errClientLeft)
 		return
 	default:
 		err = errClientLeft
 	}
 	r.conclude(l, err)
-}
-
-// isSuperseded reports whether a later release of the same set is running or has succeeded.
-func (r *Runner) isSuperseded(rec record) bool {
-	return slices.ContainsFunc(r.Deploys(rec.Project), func(d app.Deploy) bool {
-		return d.Name == rec.Name && d.Number > rec.Number && (d.State == app.DeployRunning || d.State == app.DeploySucceeded)
-	})
 }
 
 // awaitVerdict waits until all rollouts of a release have ended, or one has failed.
@@ -225,23 +224,23 @@ func (r *Runner) awaitVerdict(ctx context.Context, j journal) error {
 }
 
 // Change makes a release from the new images that change gives to apps, with the source of the previous release. It
-// returns the error of change, or an ErrConflict if the brain is deploying to the project. The rollouts go on in the
+// returns the error of change, or an ErrConflict if another operation is changing the project. The rollouts go on in the
 // background, and if one of them fails, or change does, all apps go back. The caller checks the rights for the change.
 func (r *Runner) Change(ctx context.Context, req Request, apps []string, change func(context.Context) error) (app.Deploy, error) {
-	release, ok := r.projects.TryAcquire(req.Project)
-	if !ok {
-		return app.Deploy{}, r.errTurnTaken(req.Project)
+	rec := record{Deploy: newDeploy(req), Planned: apps, Members: apps}
+	rec.State = app.DeployRunning
+	rec.Apps = apps
+	l, err := r.newClaimed(ctx, rec)
+	if err != nil {
+		return app.Deploy{}, err
 	}
-	release() // change may take long, and a deploy may be needed to repair it
+	l.endTurn() // change may take long, and a deploy may be needed to repair it
 
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 
-	rec := record{Deploy: newDeploy(req), Planned: apps, Members: apps}
-	rec.State = app.DeployRunning
-	rec.Apps = apps
 	made := make(chan error, 1)
-	l, err := r.launch(rec, nil, func(ctx context.Context, l *live) {
+	err = r.launch(l, func(ctx context.Context, l *live) {
 		defer context.AfterFunc(ctx, func() { cancel(context.Cause(ctx)) })()
 		err := <-made
 		if err == nil {
@@ -295,11 +294,14 @@ func errBusy(project string) error {
 // an ErrConflict if the release hasn't succeeded, or a later release has changed one of its apps.
 func (r *Runner) revoke(id, crashed string, why error) error {
 	rec, _ := r.records.Get(id)
-	release, err := r.projects.Acquire(r.term, rec.Project)
+	op, err := r.cfg.Operations.Begin(r.term, r.specOf(rec.Deploy, nil))
 	if err != nil {
+		return err
+	}
+	defer op.End(nil)
+	if _, err := op.Claim(r.term); err != nil {
 		return errStopping
 	}
-	defer release()
 
 	rec, _ = r.records.Get(id)
 	buildsOnIt := func(later record) bool {
@@ -316,9 +318,10 @@ func (r *Runner) revoke(id, crashed string, why error) error {
 	rec.Crashed = crashed
 	rec.Unattended = true
 	rec.Failure = excerpt(why.Error(), maxErrorBytes)
-	l, err := r.reopen(rec, func(_ context.Context, l *live) { r.conclude(l, why) })
-	if err == nil {
-		<-l.done
+	l := &live{rec: rec, op: op}
+	if err := r.reopen(l, func(_ context.Context, l *live) { r.conclude(l, why) }); err != nil {
+		return err
 	}
-	return err
+	<-l.done
+	return nil
 }

@@ -32,7 +32,7 @@ type tagsBeforeBuild struct {
 
 // trackTag is track for a tag of a project.
 func (r *Runner) trackTag(ctx context.Context, t api.TagName, change func() error) error {
-	id := releaseID(ctx, t.Project)
+	id := app.ReleaseID(ctx, t.Project)
 	s := subject{ofTag, t.Name}
 	before := r.read(t.Project, s)
 	if id == "" || before.Tag == nil || before.Tag.IsInCluster() {
@@ -55,7 +55,7 @@ func (r *Runner) trackBuiltImage(ctx context.Context, project, image string) err
 	project = cmp.Or(app.PrincipalFromContext(ctx).DeployRights().Project, project) // the fork of a rehearsal uses the image first
 	name, digest, isPinned := strings.Cut(image, "@")
 	repo := clusterRepo(name)
-	id := releaseID(ctx, project)
+	id := app.ReleaseID(ctx, project)
 
 	r.mu.Lock()
 	before := r.builds[repo]
@@ -157,7 +157,7 @@ type trackedBuilds struct {
 
 func (t trackedBuilds) CreateBuild(ctx context.Context, req app.BuildRequest) (app.Task, error) {
 	task, err := t.Builds.CreateBuild(ctx, req)
-	id := releaseID(ctx, app.ProjectOf(task.Name))
+	id := app.ReleaseID(ctx, app.ProjectOf(task.Name))
 	if err != nil || id == "" {
 		return task, err
 	}

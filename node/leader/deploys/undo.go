@@ -61,6 +61,8 @@ func (r *Runner) undo(l *live) (rolling []string) {
 			rolling = append(rolling, p.Name)
 		}
 	}
+
+	r.abandonConversions(ctx, l)
 	return rolling
 }
 

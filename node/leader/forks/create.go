@@ -65,8 +65,7 @@ func (m *Manager) Create(ctx context.Context, parent string, r app.ForkRequest) 
 		if stored != nil {
 			return stored
 		}
-		o.progress = progress
-		return m.create(ctx, o)
+		return m.operate(ctx, app.OperationFork, o, progress, m.create)
 	})
 	return m.Get(ctx, name)
 }

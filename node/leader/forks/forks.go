@@ -27,6 +27,7 @@ import (
 	"lattice/node/leader/images"
 	"lattice/node/leader/services"
 	"lattice/node/leader/volumetransfer"
+	"lattice/operations"
 	"lattice/scheduler"
 )
 
@@ -51,6 +52,8 @@ type Config struct {
 	Deploys   *deploys.Runner
 	Services  *services.Manager
 	Data      *volumetransfer.Backups
+
+	Operations *operations.Runner
 
 	// CheckUnused returns an error if a name for a fork of parent is used by something that the parts above don't know.
 	CheckUnused func(ctx context.Context, parent, name string) error

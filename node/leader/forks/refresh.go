@@ -42,8 +42,10 @@ func (m *Manager) Refresh(ctx context.Context, name string, source app.ForkSourc
 	}
 	defer m.requests.Unlock()
 
-	err = cmp.Or(m.checkRefresh(name, before), m.cfg.Services.CheckRefresh(p), fork.CheckRefresh(p, before.Data, m.ownApps(name), o.apps))
-	if err != nil {
+	if err := m.checkRefresh(name, before); err != nil {
+		return app.ForkStatus{}, err
+	}
+	if err := m.checkData(o, before); err != nil {
 		return app.ForkStatus{}, err
 	}
 	_, err = m.edit(name, func(p *app.Project) {
@@ -55,8 +57,20 @@ func (m *Manager) Refresh(ctx context.Context, name string, source app.ForkSourc
 	}
 
 	m.begin(app.PrincipalFromContext(ctx), name, func(ctx context.Context, progress func(string)) error {
-		o.progress = progress
-		return m.refresh(ctx, o, before.IsOpen())
+		hasBegun := false
+		err := m.operate(ctx, app.OperationRefresh, o, progress, func(ctx context.Context, o order) error {
+			if err := m.checkData(o, before); err != nil {
+				return err
+			}
+			hasBegun = true
+			return m.refresh(ctx, o, before.IsOpen())
+		})
+		if hasBegun || ctx.Err() != nil {
+			return err
+		}
+
+		_, notReopened := m.edit(name, func(p *app.Project) { p.Fork.State = before.State })
+		return errors.Join(fmt.Errorf("%w: %w", errNotCopied, err), notReopened)
 	})
 	return m.Get(ctx, name)
 }
@@ -71,6 +85,14 @@ func (m *Manager) checkRefresh(name string, seen *app.Fork) error {
 		return app.Conflict("the fork %s was never created: try again with 'ltc fork add %s %[1]s'", name, seen.Parent)
 	}
 	return nil
+}
+
+// checkData returns an error unless the apps of a fork, which was as before says, can run on the data that o gives it.
+func (m *Manager) checkData(o order, before *app.Fork) error {
+	if err := m.cfg.Services.CheckRefresh(o.project); err != nil {
+		return err
+	}
+	return fork.CheckRefresh(o.project, before.Data, m.ownApps(o.project.Name), o.apps)
 }
 
 // refresh takes the fork's apps away while it has data that isn't scrubbed. isScrubbed describes the data that it has so far.

@@ -15,6 +15,7 @@ import (
 	"lattice/app/sessions"
 	"lattice/apply/database"
 	"lattice/internal/backoff"
+	"lattice/operations"
 )
 
 // An upgrade is three ordinary updates of the app:
@@ -62,7 +63,7 @@ func (m *Manager) Upgrade(ctx context.Context, name, image string, check server.
 		if failure != nil {
 			step("That has failed, so the upgrade is being undone")
 		}
-		err = m.settle(ctx, name, step)
+		err = m.settle(operations.ForUndo(ctx), name, step)
 		switch {
 		case failure != nil && err != nil:
 			return app.Conflict("the upgrade failed: %v\nThe data is unchanged, but %s isn't running again yet: %v", failure, name, err)

@@ -12,6 +12,7 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/internal/backoff"
+	"lattice/operations"
 	"lattice/scheduler/cron"
 	"lattice/scheduler/volumes"
 )
@@ -255,7 +256,7 @@ func (b *Backups) backUpVolumes(ctx context.Context, project string) (err error)
 		}
 
 		sources := b.sources(req)
-		if b.awaitsCells(set[0].Backups.NextAt, sources) {
+		if b.awaitsCells(set[0].Backups.NextAt, sources) || b.isReplacingData(project) {
 			continue
 		}
 
@@ -263,7 +264,7 @@ func (b *Backups) backUpVolumes(ctx context.Context, project string) (err error)
 			s.retention = plans[s.Volume]
 		}
 
-		_ = b.runPlan(ctx, "volume", set[0].Backups.BackupOptions, sources)
+		_ = b.runPlan(ctx, "volume", project, set[0].Backups.BackupOptions, sources)
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -291,7 +292,7 @@ func (b *Backups) backUpScope(ctx context.Context, scope app.BackupScope) error 
 
 	sources := b.sources(api.BackupRequest{BackupScope: scope})
 	kind := "project"
-	if b.awaitsCells(p.NextAt, sources) {
+	if b.awaitsCells(p.NextAt, sources) || b.isReplacingData(scope.Project) {
 		return nil
 	}
 	if scope.Cluster {
@@ -307,7 +308,7 @@ func (b *Backups) backUpScope(ctx context.Context, scope app.BackupScope) error 
 		b.cfg.Emit(app.Event{Kind: app.EventBrainWarning, Message: text})
 	}
 
-	failure := b.runPlan(ctx, kind, p.BackupOptions, sources)
+	failure := b.runPlan(ctx, kind, scope.Project, p.BackupOptions, sources)
 	if ctx.Err() != nil {
 		return nil
 	}
@@ -317,14 +318,31 @@ func (b *Backups) backUpScope(ctx context.Context, scope app.BackupScope) error 
 	})
 }
 
-// runPlan makes planned backups, and emits an event for each that fails.
-func (b *Backups) runPlan(ctx context.Context, kind string, o app.BackupOptions, sources []*source) error {
-	if b.repos.HasPassphrase() {
-		_ = run{b, o, kind, func(app.VolumeProgress) {}}.backUp(ctx, sources)
-	} else {
+// isReplacingData reports whether a project's planned backups stay due, because its volumes are about to be others.
+func (b *Backups) isReplacingData(project string) bool {
+	return b.cfg.Operations.IsClaimed(project, operations.Data)
+}
+
+// runPlan makes the planned backups of a project, or with "" of the cluster, and emits an event for each that fails.
+func (b *Backups) runPlan(ctx context.Context, kind, project string, o app.BackupOptions, sources []*source) error {
+	spec := operations.Spec{Kind: app.OperationBackup, NoEvent: true}
+	if project != "" {
+		spec.Projects = []string{project}
+	}
+
+	hasBegun := false
+	err := b.cfg.Operations.Run(ctx, spec, func(ctx context.Context) error {
+		hasBegun = true
+		if b.repos.HasPassphrase() {
+			return run{b, o, kind, func(app.VolumeProgress) {}}.backUp(ctx, sources)
+		}
 		for _, s := range sources {
 			s.err = b.archiveAsPlanned(ctx, s)
 		}
+		return failures(sources)
+	})
+	if !hasBegun {
+		fail(sources, err)
 	}
 
 	b.recordResults(sources, false) // the plan has its own failures

@@ -8,6 +8,7 @@ import (
 	"lattice/app"
 	"lattice/app/sessions"
 	"lattice/exec"
+	"lattice/operations"
 	"lattice/store/volumebackup"
 )
 
@@ -182,6 +183,15 @@ func (sh *share) conduct(ctx context.Context, link sessions.Conn, waiting <-chan
 		return nil
 	}
 
+	endMoment, err := operations.ClaimMoment(ctx, sh.order.Project)
+	if err != nil {
+		return err
+	}
+	defer endMoment()
+	if err := sh.checkNotReplaced(); err != nil {
+		return err
+	}
+
 	if sh.Stop {
 		var ids []string
 		for _, s := range sh.sources {
@@ -198,11 +208,25 @@ func (sh *share) conduct(ctx context.Context, link sessions.Conn, waiting <-chan
 	}
 
 	sh.meet(stepStopped)
-	err := sessions.SendBackupReport(link, sessions.BackupReport{Proceed: true})
+	err = sessions.SendBackupReport(link, sessions.BackupReport{Proceed: true})
 	if err == nil && await(stepPaused) {
 		_ = sessions.SendBackupReport(link, sessions.BackupReport{Proceed: true})
 	}
 	<-ctx.Done() // if sending has failed, receiving does too, and knows why
+	return nil
+}
+
+// checkNotReplaced returns an error if a restore has set one of the volumes aside since the backup began. Its old data must not become
+// the newest backup under its former name.
+func (sh *share) checkNotReplaced() error {
+	for _, s := range sh.sources {
+		if s.volumeID == "" {
+			continue
+		}
+		if v, err := sh.vc.volumes.Find(s.volumeID, app.VolumeKey{}); err == nil && v.VolumeKey != s.Volume {
+			return app.Conflict("volume %s was replaced during the backup: try again", s.Volume)
+		}
+	}
 	return nil
 }
 

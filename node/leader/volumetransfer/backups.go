@@ -19,6 +19,7 @@ import (
 	"lattice/app"
 	"lattice/internal/ratelimit"
 	"lattice/internal/table"
+	"lattice/operations"
 	"lattice/store/volumebackup"
 )
 
@@ -27,6 +28,8 @@ type BackupConfig struct {
 	Copier       Copier
 	Repositories *volumebackup.Store
 	Store        table.Store // for the plans of projects and the cluster, and for failures
+
+	Operations *operations.Runner
 
 	// WriteState writes the cluster's state, and returns the images that had to be left out.
 	WriteState func(context.Context, io.Writer) (missingImages []string, err error)

@@ -11,6 +11,7 @@ import (
 
 	"lattice/app"
 	"lattice/app/sessions"
+	"lattice/operations"
 )
 
 // A forkCapture leads the cells through a sessions.KindFork. Unlike a backup, it fails as a whole.
@@ -130,6 +131,12 @@ func (c *forkCapture) open(ctx context.Context, sh *forkShare, fail context.Canc
 
 // capture lets the waiting cells capture their sources at one moment.
 func (c *forkCapture) capture(ctx context.Context) error {
+	endMoment, err := operations.ClaimMoment(ctx, c.project.Fork.Parent)
+	if err != nil {
+		return err
+	}
+	defer endMoment()
+
 	// Two captures that pause the same cells in another order would wait for each other, with the instances paused.
 	var turn []app.StoredVolume
 	for _, sh := range c.together() {

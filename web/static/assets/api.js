@@ -79,12 +79,15 @@ export async function lines(path, signal, each, body) {
   }
 }
 
-// complete posts a request that is answered with a stream, and resolves to its last value. each gets every value.
+// complete posts a request that is answered with a stream, and resolves to its last value. each gets every value,
+// and each line of the operation's output as a step.
 export async function complete(path, body, each = () => {}) {
   let last;
   const receive = (values) => {
-    for (const value of values) each(value);
-    last = values.at(-1);
+    for (const value of values) {
+      if (value.output_line === undefined) last = value;
+      each(value.output_line === undefined ? value : { step: value.output_line });
+    }
   };
   await lines(path, undefined, receive, body ?? {});
   return last;

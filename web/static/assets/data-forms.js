@@ -90,7 +90,7 @@ export function AppCommand({ project, value, set, placeholder, children }) {
 export async function runJob(path, body, resultField, report) {
   const last = await complete(path, body, report);
   if (!last?.[resultField])
-    throw new Error('The connection closed before the result arrived. Check the events before you try again.');
+    throw new Error('The connection closed before the result arrived. The page Operations says how it has ended.');
   return last;
 }
 
@@ -120,7 +120,7 @@ function Progress({ step, done, total }) {
   const amount = total ? { value: done, max: total } : {};
   return html`<div class="job-progress" role="status">
     <progress key=${!total} aria-label="Progress" ...${amount}></progress>
-    <div class="hint">${step || 'Working'}… Keep this browser tab open.</div>
+    <div class="hint">${step || 'Working'}… If you leave, it goes on under Operations.</div>
   </div>`;
 }
 

@@ -93,20 +93,18 @@ export function unbind({ name }, client, done) {
 // changeVersion resolves when an upgrade or a rollback has begun, and rejects if it is refused.
 // From then on, it calls report with { steps, running, error }.
 function changeVersion(name, verb, body, report) {
-  const confirmLeaving = (e) => e.preventDefault(); // closing the connection would cancel the change
   const steps = [];
   let result;
 
   return new Promise((begun, refused) => {
     const receive = (values) => {
-      steps.push(...values.flatMap((value) => value.step ?? []));
+      steps.push(...values.flatMap((value) => value.step ?? value.output_line ?? []));
       result = values.at(-1).result;
       report({ steps, running: true });
       begun();
     };
     const finish = () => {
-      if (!result)
-        throw new Error('The connection was lost. No data is lost, and the database starts again by itself.');
+      if (!result) throw new Error('The connection was lost. The page Operations says how it has ended.');
       report({ steps });
       toast(`${shortName(name)} now runs ${shortDigests(result.image)}.`);
     };
@@ -116,11 +114,9 @@ function changeVersion(name, verb, body, report) {
       toast(`The ${verb} of ${shortName(name)} has failed: ${err.message}`);
     };
 
-    addEventListener('beforeunload', confirmLeaving);
     lines(`${servicePath(name)}/${verb}`, undefined, receive, body)
       .then(finish)
-      .catch(fail)
-      .finally(() => removeEventListener('beforeunload', confirmLeaving));
+      .catch(fail);
   });
 }
 

@@ -17,6 +17,7 @@ import { Create } from './pages/create.js';
 import { Cells, Cell } from './pages/cells.js';
 import { Routes } from './pages/routes.js';
 import { Events } from './pages/events.js';
+import { Operations } from './pages/operations.js';
 import { Tasks, Task } from './pages/tasks.js';
 import { Schedules } from './pages/schedules.js';
 import { Terminal } from './pages/terminal.js';
@@ -62,6 +63,7 @@ const pages = [
   [/^\/catalog$/, Catalog],
   [/^\/catalog\/(?<catalog>[a-z0-9-]+)\/(?<name>\w[\w.-]*)$/, Template],
   [/^\/events$/, Events],
+  [/^\/operations$/, Operations],
   [/^\/people$/, People],
   [/^\/account$/, Account],
 ];

@@ -30,6 +30,7 @@ const groups = [
     entries: [
       { path: '/alerts', label: 'Alerts', icon: 'Bell' },
       { path: '/doctor', label: 'Doctor', icon: 'Stethoscope' },
+      { path: '/operations', label: 'Operations', icon: 'Clock' },
       { path: '/events', label: 'Events', icon: 'Activity' },
     ],
   },

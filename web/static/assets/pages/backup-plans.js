@@ -180,7 +180,7 @@ async function backUp(scope, f, report, warn) {
   const receive = (progress) => {
     if (progress.warning) warnings.push(progress.warning);
     hasData ||= !!progress.backup;
-    report({ ...progress, step: 'Backing up' });
+    report({ step: 'Backing up', ...progress });
   };
   await runJob('/volume-backups', { ...scope, ...optionsOf(f) }, 'complete', receive).finally(() => warn(warnings));
   return hasData ? `Backed up ${subjectOf(scope)}.` : 'There is no data to back up yet.';

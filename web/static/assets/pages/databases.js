@@ -115,7 +115,7 @@ function KeptVersions({ service, report }) {
 // Progress keeps the steps after the end, because they can contain warnings about the data.
 function Progress({ steps, running, error }) {
   if (!steps.length) return null;
-  const outcome = running ? 'Keep this browser tab open until it has finished.' : 'Finished.';
+  const outcome = running ? 'If you leave, it goes on under Operations.' : 'Finished.';
   return html`<div class="note lines ${error ? 'bad' : 'info'}" role="log">
     ${steps.map((step) => html`<div>${shortDigests(step)}</div>`)}<b>${error ?? outcome}</b>
   </div>`;

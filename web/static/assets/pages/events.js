@@ -102,6 +102,7 @@ function NoEvents({ loading, searching }) {
 function Subject({ e }) {
   if (e.app && e.kind.startsWith('deploy.'))
     return html`<a href=${`/projects/${projectOf(e.app)}/deploys`}>${shortName(e.app)}</a>`;
+  if (e.kind.startsWith('operation.')) return html`<a href="/operations">Operations</a>`;
   if (e.app && e.kind.startsWith('fork.'))
     return html`<a href=${`/projects/${projectOf(e.app)}/forks`}>${shortName(e.app)}</a>`;
   if (e.app) return html`<a href=${'/apps/' + e.app}>${e.app}${e.index >= 0 ? '/' + e.index : ''}</a>`;

@@ -1,0 +1,66 @@
+package forks
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"lattice/app"
+	"lattice/operations"
+)
+
+// operate calls work as an operation, once no other operation is changing the parent. work gets an order for the parent as it is then.
+func (m *Manager) operate(
+	ctx context.Context, kind app.OperationKind, o order, progress func(string), work func(context.Context, order) error,
+) error {
+	f := o.project.Fork
+	spec := operations.Spec{
+		Kind:     kind,
+		Projects: []string{f.Parent},
+		Subject:  fmt.Sprintf("%s as %s", f.Parent, o.project.Name),
+		NoEvent:  true,
+		Print:    progress,
+	}
+	if kind == app.OperationRefresh {
+		spec.Subject = "fork " + o.project.Name
+	}
+
+	copiesCurrentData := f.Source == app.ForkSource{}
+	spec.ClaimsNothing = !copiesCurrentData || f.Purpose == app.ForkRehearsal // the deploy that it rehearses has the claim
+
+	var failure error // it can quote data, which the fork only shows to those who may enter it
+	err := m.cfg.Operations.Run(ctx, spec, func(ctx context.Context) error {
+		o, failure = m.withCurrentParent(ctx, o)
+		if failure == nil {
+			o.progress = func(text string) {
+				operations.FromContext(ctx).SetStep(text)
+				progress(text)
+			}
+			failure = work(ctx, o)
+		}
+
+		if failure != nil && ctx.Err() != nil {
+			failure = fmt.Errorf("%w: %w", context.Cause(ctx), failure)
+		}
+		if failure != nil {
+			return fmt.Errorf("the fork has a problem: 'ltc fork show %s' says which", o.project.Name)
+		}
+		return nil
+	})
+	if failure != nil {
+		return failure
+	}
+	return err
+}
+
+// withCurrentParent returns o, or a new order if the parent's apps have changed since o was made.
+func (m *Manager) withCurrentParent(ctx context.Context, o order) (order, error) {
+	isSame := func(a, b app.App) bool { return a.Name == b.Name && a.Revision == b.Revision && a.Stopped == b.Stopped }
+	if slices.EqualFunc(o.apps, m.appsIn(o.parent.Name), isSame) {
+		return o, nil
+	}
+
+	p := o.project
+	p.Fork = new(*p.Fork)
+	return m.prepare(ctx, p)
+}

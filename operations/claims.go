@@ -1,0 +1,244 @@
+package operations
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"lattice/app"
+	"lattice/app/human"
+)
+
+// quietWait is how long an operation waits before it says for what, or is refused. Most captures are over by then, and the brain has
+// noticed that the client of the previous command has ended.
+const quietWait = 500 * time.Millisecond
+
+var errStopping = fmt.Errorf("the leader is stopping, and nothing was changed: try again (%w)", app.ErrUnavailable)
+
+// A place is a ticket with its operation. Runner.mu guards it.
+type place struct {
+	ticket
+	op *Op
+}
+
+// A finding is a verdict with the operations that it names.
+type finding struct {
+	isOver    bool // the claim will never be granted
+	outcome   outcome
+	because   *Op
+	cancels   []*Op
+	overtakes []*Op
+	retryAt   time.Time // when the verdict may change although the queue hasn't; zero: never
+}
+
+// Claim waits until the operation has what its kind needs in all of its projects. The error is an ErrConflict if it can't wait, or the
+// cause with which ctx or the operation's context has ended. Unless Claim fails, release gives the claims up, as End does. It can be
+// called several times.
+func (o *Op) Claim(ctx context.Context) (release func(), err error) {
+	var held []func()
+	release = func() {
+		for _, f := range held {
+			f()
+		}
+	}
+
+	for _, project := range o.spec.Projects { // they are sorted, so that no two operations wait for each other
+		f, err := o.claim(ctx, o.spec.claim(), project)
+		if err != nil {
+			release()
+			return nil, err
+		}
+		held = append(held, f)
+	}
+	return release, nil
+}
+
+// Resume is Claim for an operation that an earlier leader has begun. It never waits.
+func (o *Op) Resume() (release func()) {
+	for _, project := range o.spec.Projects {
+		o.enqueue(project, ticket{claim: o.spec.claim(), since: time.Now()})
+	}
+	return func() { o.runner.dequeue(func(p *place) bool { return p.op == o }) }
+}
+
+// ClaimMoment waits until the operation of ctx can capture a project's data. The caller has begun its work, and may hold what the
+// other operation needs, so the wait is limited. Without an operation, nothing is claimed. The results are as for Op.Claim.
+func ClaimMoment(ctx context.Context, project string) (release func(), err error) {
+	o := FromContext(ctx)
+	if o == nil || o.spec.ClaimsNothing {
+		return func() {}, nil
+	}
+
+	const limit = 2 * StuckAfter
+	tooLong := app.Conflict("other operations have kept changing %s for %s: try again when 'ltc operations --project %[1]s' shows none",
+		project, human.Age(limit))
+	ctx, stop := context.WithTimeoutCause(ctx, limit, tooLong)
+	defer stop()
+	return o.claim(ctx, Capture, project)
+}
+
+// IsClaimed reports whether an operation has a claim on a project.
+func (r *Runner) IsClaimed(project string, claim Claim) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.ContainsFunc(r.queues[project], func(p *place) bool { return p.claim == claim && p.isHeld() })
+}
+
+func (o *Op) claim(ctx context.Context, claim Claim, project string) (release func(), err error) {
+	if claim == Nothing {
+		return func() {}, nil
+	}
+
+	own := o.enqueue(project, ticket{claim: claim})
+	release = sync.OnceFunc(func() { o.runner.dequeue(func(p *place) bool { return p == own }) })
+	if err := o.await(ctx, project, own); err != nil {
+		release()
+		return nil, err
+	}
+	return release, nil
+}
+
+// await returns nil once the claim of a place is granted.
+func (o *Op) await(ctx context.Context, project string, own *place) error {
+	defer o.setBlocker(nil)
+
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	defer context.AfterFunc(o.ctx, func() { stop(context.Cause(o.ctx)) })()
+
+	quietUntil := time.Now().Add(quietWait)
+	var announced *Op
+	asked := map[*Op]bool{} // to cancel
+
+	for ctx.Err() == nil {
+		changed := o.runner.queuesChanged.Changed()
+		f := o.runner.tryGrant(project, own)
+		isQuiet := time.Now().Before(quietUntil)
+		switch {
+		case f.isOver:
+			return cmp.Or(context.Cause(ctx), errStopping)
+		case f.outcome == refuse && !isQuiet:
+			return app.Conflict("nothing was changed, because %s is under way: try again when it has ended. %s",
+				f.because.Record(), advice(f.because))
+		case f.outcome == proceed:
+			o.warnOfStuck(f.overtakes)
+			return nil
+		}
+
+		for _, other := range f.cancels {
+			if !asked[other] && other.cancelFor(o.owner) == nil { // otherwise it has just ended, or has to be waited for
+				o.Printf("Cancelling %s.", other.Record())
+				announced = other
+			}
+			asked[other] = true
+		}
+
+		o.setBlocker(f.because)
+		switch {
+		case isQuiet:
+			f.retryAt = quietUntil
+		case announced != f.because:
+			announced = f.because
+			o.Printf("Waiting for %s. %s", f.because.Record(), advice(f.because))
+		}
+		awaitChange(ctx, changed, f.retryAt)
+	}
+	return context.Cause(ctx)
+}
+
+func advice(other *Op) string {
+	return fmt.Sprintf("'ltc operation show %s' follows it, and 'ltc operation cancel %[1]s' cancels it.", other.spec.ID)
+}
+
+// warnOfStuck says, once for each, that the operation captures data beside others.
+func (o *Op) warnOfStuck(others []*Op) {
+	for _, other := range others {
+		if _, hasWarned := o.overtaken.LoadOrStore(other, true); !hasWarned {
+			o.Printf("warning: not waiting for %s, which has been running for over %s: the data may be in the middle of a migration",
+				other.Record(), human.Age(StuckAfter))
+		}
+	}
+}
+
+// awaitChange returns when ctx ends, changed is closed, or a time has come that isn't zero.
+func awaitChange(ctx context.Context, changed <-chan struct{}, until time.Time) {
+	var timeout <-chan time.Time
+	if !until.IsZero() {
+		timeout = time.After(time.Until(until))
+	}
+
+	select {
+	case <-ctx.Done():
+	case <-changed:
+	case <-timeout:
+	}
+}
+
+func (o *Op) enqueue(project string, t ticket) *place {
+	r := o.runner
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	t.family = o.spec.ID
+	if o.parent != "" {
+		t.family = o.parent
+	}
+	p := &place{ticket: t, op: o}
+	r.queues[project] = append(r.queues[project], p)
+	return p
+}
+
+func (r *Runner) dequeue(selected func(*place) bool) {
+	defer r.queuesChanged.Notify()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	for project, queue := range r.queues {
+		r.queues[project] = slices.DeleteFunc(queue, selected)
+		if len(r.queues[project]) == 0 {
+			delete(r.queues, project)
+		}
+	}
+}
+
+// tryGrant decides about a place that is waiting, and grants its claim if it may proceed.
+func (r *Runner) tryGrant(project string, own *place) finding {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	now := time.Now()
+	queue := r.queues[project]
+	position := slices.Index(queue, own)
+	isStopping := slices.ContainsFunc(r.terms, func(term context.Context) bool { return term.Err() != nil })
+	if position < 0 || isStopping { // without a position, its operation has ended
+		return finding{isOver: true}
+	}
+
+	var f finding
+	var tickets []ticket
+	for _, p := range queue {
+		tickets = append(tickets, p.ticket)
+		if p.stuckAt().After(now) {
+			f.retryAt = p.stuckAt()
+		}
+	}
+
+	v := decide(tickets, position, now)
+	f.outcome = v.outcome
+	f.because = queue[v.because].op
+	for _, i := range v.cancels {
+		f.cancels = append(f.cancels, queue[i].op)
+	}
+	for _, i := range v.overtakes {
+		f.overtakes = append(f.overtakes, queue[i].op)
+	}
+
+	if v.outcome == proceed {
+		own.since = now
+		r.queuesChanged.Notify() // for others of its family, and for captures, which need to know when it will be stuck
+	}
+	return f
+}

@@ -1,0 +1,199 @@
+package operations
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"lattice/app"
+	"lattice/internal/printable"
+)
+
+// Limits of a record.
+const (
+	keptLines     = 50
+	maxLineBytes  = 400
+	maxErrorBytes = 4000
+)
+
+// An Op is an operation that hasn't ended, as the code that carries it out sees it. Its methods are safe for concurrent use, and
+// Printf and SetStep do nothing for nil.
+type Op struct {
+	runner *Runner
+	spec   Spec
+	owner  app.Principal
+	parent string // the ID of the operation whose claims it shares, or ""
+
+	undo   context.Context // the parent of ctx
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+
+	overtaken sync.Map // the operations of which warnOfStuck has warned
+	ending    sync.Once
+
+	// Runner.mu guards these.
+	record  app.Operation
+	blocker *Op
+}
+
+type opKey struct{}
+
+// FromContext returns the operation whose work ctx belongs to, or nil.
+func FromContext(ctx context.Context) *Op {
+	o, _ := ctx.Value(opKey{}).(*Op)
+	return o
+}
+
+// ForUndo returns the context in which the work of ctx is undone. Unlike ctx, it goes on when a user cancels the operation.
+func ForUndo(ctx context.Context) context.Context {
+	if o := FromContext(ctx); o != nil {
+		return o.undo
+	}
+	return ctx
+}
+
+// Context returns the context for the operation's work. It ends when the operation is cancelled or has ended.
+func (o *Op) Context() context.Context { return o.ctx }
+
+// Record returns the operation's current state.
+func (o *Op) Record() app.Operation {
+	o.runner.mu.Lock()
+	defer o.runner.mu.Unlock()
+	return o.current()
+}
+
+// current is Record for a caller that holds Runner.mu.
+func (o *Op) current() app.Operation {
+	record := o.record
+	if o.blocker != nil && !record.Ended() {
+		record.State = app.OperationWaiting
+		record.WaitsFor = o.blocker.spec.ID
+		record.Step = "Waiting for " + o.blocker.record.String()
+	}
+	return record
+}
+
+// edit calls change with Runner.mu held, and tells the operation's followers.
+func (o *Op) edit(change func()) {
+	defer o.runner.changed.Notify()
+	o.runner.mu.Lock()
+	defer o.runner.mu.Unlock()
+	change()
+}
+
+func (o *Op) setBlocker(other *Op) { o.edit(func() { o.blocker = other }) }
+
+// SetStep says what the operation is doing now. Viewers can read that, so it must not quote data.
+func (o *Op) SetStep(text string) {
+	if o != nil {
+		o.edit(func() { o.record.Step = excerpt(text, maxLineBytes) })
+	}
+}
+
+// Printf adds whole lines to the operation's output. A warning begins with "warning: ".
+func (o *Op) Printf(format string, args ...any) {
+	if o == nil {
+		return
+	}
+
+	for line := range strings.SplitSeq(fmt.Sprintf(format, args...), "\n") {
+		o.edit(func() {
+			earlier := o.record.Output[max(0, len(o.record.Output)-keptLines+1):]
+			o.record.Output = append(slices.Clip(earlier), excerpt(line, maxLineBytes))
+			o.record.Lines++
+		})
+		if o.spec.Print != nil {
+			o.spec.Print(line)
+		}
+	}
+}
+
+func excerpt(text string, maxBytes int) string {
+	return printable.Text(text[:min(len(text), maxBytes)])
+}
+
+// Run waits for the operation's claims, calls work with its context, and ends it. It returns the result of End.
+func (o *Op) Run(work func(context.Context) error) error {
+	defer o.End(errors.New("an internal error has ended it: please report this bug")) // after a panic, the claims must not stay
+
+	release, err := o.Claim(o.ctx)
+	if err != nil {
+		return o.End(err)
+	}
+	if rules[o.spec.Kind].atItsMoment {
+		release()
+	}
+	return o.End(work(o.ctx))
+}
+
+// End records the result of the operation, which has succeeded if err is nil, and gives up its claims. It returns err, or says that the
+// operation was cancelled. Only the first call counts.
+func (o *Op) End(err error) error {
+	o.ending.Do(func() {
+		var state app.OperationState
+		state, err = result(err, context.Cause(o.ctx))
+		o.cancel(nil)
+
+		record := o.Record()
+		record.State = state
+		record.Step = ""
+		record.WaitsFor = ""
+		record.EndedAt = time.Now().UTC()
+		if err != nil {
+			record.Error = excerpt(err.Error(), maxErrorBytes)
+		}
+		o.runner.finish(o, record)
+	})
+	return err
+}
+
+// A cancellation is the cause with which a user ends an operation's context. It matches context.Canceled and app.ErrConflict.
+type cancellation struct{ by string }
+
+func (c cancellation) Error() string   { return "it was cancelled by " + c.by }
+func (c cancellation) Unwrap() []error { return []error{app.ErrConflict, context.Canceled} }
+
+// result returns the state and the error of an operation whose work has returned err. cause is why its context has ended, or nil.
+func result(err, cause error) (app.OperationState, error) {
+	if err == nil {
+		return app.OperationSucceeded, nil
+	}
+	if cause == nil && !errors.Is(err, errStopping) {
+		return app.OperationFailed, err
+	}
+
+	state := app.OperationInterrupted
+	if _, isCancelled := errors.AsType[cancellation](cause); isCancelled {
+		state = app.OperationCancelled
+	}
+	if cause == nil {
+		return state, err
+	}
+	if err == context.Canceled || err == cause { // the work has nothing to add
+		return state, cause
+	}
+	return state, fmt.Errorf("%w: %w", cause, err)
+}
+
+// cancelFor cancels the operation, if who may.
+func (o *Op) cancelFor(who app.Principal) error {
+	if err := o.Record().CheckCancel(who); err != nil {
+		return err
+	}
+	if o.spec.Cancel != nil {
+		if err := o.spec.Cancel(who); err != nil {
+			return err
+		}
+	}
+
+	name := who.Name
+	if name == "" {
+		name = "Lattice"
+	}
+	o.cancel(cancellation{by: name})
+	return nil
+}

@@ -1,0 +1,84 @@
+// Deploys, backups, restores and other long work: what is under way, and how the last ones have ended.
+import { html } from '../lib.js';
+import { call } from '../api.js';
+import { Empty, Failure, Head, Table, ask } from '../ui.js';
+import { mayChange } from '../session.js';
+import { moment, since } from '../format.js';
+import { usePolled } from '../watched.js';
+
+const POLL_MS = 2000;
+const MAX_ROWS = 200;
+
+const tones = { waiting: 'warn', running: 'warn', succeeded: 'ok', failed: 'bad', interrupted: 'bad' };
+
+const isOpen = (o) => !o.ended_at;
+const targetOf = (o) => o.subject || o.projects?.join(' and ') || 'the cluster';
+
+const cancel = (o, done) =>
+  ask({
+    title: `Cancel the ${o.kind} of ${targetOf(o)}`,
+    action: 'Stop and undo',
+    danger: true,
+    command: `ltc operation cancel ${o.id}`,
+    body: html`<p>It stops, and undoes what it can. The list then says what it has left.</p>`,
+    run: async () => {
+      await call('POST', `/operations/${o.id}/cancel`);
+      done();
+      return `The ${o.kind} is being cancelled.`;
+    },
+  });
+
+function Row({ o, reload }) {
+  const detail = o.step || o.error;
+  return html`<tr>
+    <td class="wrap">
+      <b>${o.kind}</b> of ${targetOf(o)}
+      ${o.release && html` <a href=${`/projects/${o.projects[0]}/deploys/${o.id}`}>release ${o.release}</a>`}
+      ${detail && html`<div class="muted small lines">${detail}</div>`}
+    </td>
+    <td><span class="tag ${tones[o.state] ?? ''}">${o.state}</span></td>
+    <td class="hide-s">${o.user || 'Lattice'}</td>
+    <td class="hide-s">
+      <time datetime=${o.created_at} title=${moment(o.created_at)}>${since(o.created_at)} ago</time>
+    </td>
+    <td class="right">
+      ${
+        isOpen(o) &&
+        mayChange() &&
+        html`<button
+          class="quiet danger"
+          aria-label=${`Cancel the ${o.kind} ${o.id}`}
+          onClick=${() => cancel(o, reload)}
+        >
+          Cancel
+        </button>`
+      }
+    </td>
+  </tr>`;
+}
+
+export function Operations() {
+  const [{ value: all, error }, reload] = usePolled('/operations', POLL_MS);
+  const shown = all && [...all.filter(isOpen), ...all.filter((o) => !isOpen(o)).slice(0, MAX_ROWS)];
+  const columns = [
+    'Operation',
+    'State',
+    html`<span class="hide-s">By</span>`,
+    html`<span class="hide-s">Began</span>`,
+    html`<span class="sr">Actions</span>`,
+  ];
+
+  return html`<${Head}
+      title="Operations"
+      sub="Deploys, backups and other long work. It goes on if you close the browser."
+    />
+    <${Failure} error=${error} />
+    ${!shown && !error && html`<p class="muted">Loading…</p>`}
+    ${shown?.length === 0 && html`<${Empty} icon="Clock" title="No operations yet" />`}
+    ${
+      shown?.length > 0 &&
+      html`<${Table} label="Operations" columns=${columns}>
+        ${shown.map((o) => html`<${Row} key=${o.id} o=${o} reload=${reload} />`)}
+      <//>`
+    }`;
+}
