@@ -247,11 +247,12 @@ func (s ForkSettings) Validate() error {
 		}
 	}
 
-	var err error
 	for _, c := range s.Scrub {
-		err = cmp.Or(err, c.Validate())
+		if err := c.Validate(); err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
 }
 
 // A ForkSettingsChange changes ForkSettings. Nil fields stay as they are.

@@ -1,7 +1,6 @@
 package app
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"reflect"
@@ -113,10 +112,19 @@ func (p Project) Validate() error {
 		return Invalid("a shared quota needs a name, and a limit for memory or instances")
 	}
 
+	checks := []func() error{
+		p.Quota.validate, p.SharedQuota.validate, p.VolumeSettings.Validate, p.validateRepositories, p.validateNetworks,
+		p.Follow.Validate, p.Forks.Validate,
+	}
+	for _, check := range checks {
+		if err := check(); err != nil {
+			return err
+		}
+	}
+
 	var sleep problems
 	sleep.sleep(p.SleepAfter, p.SleepMode)
-	if err := cmp.Or(p.Quota.validate(), p.SharedQuota.validate(), p.VolumeSettings.Validate(), p.validateRepositories(),
-		p.validateNetworks(), p.Follow.Validate(), p.Forks.Validate(), sleep.err()); err != nil {
+	if err := sleep.err(); err != nil {
 		return err
 	}
 	if p.Follow.HostAccess {
@@ -227,7 +235,10 @@ func (r PortRoute) use() string {
 // CheckPermissions returns an ErrForbidden if an editor may not change an app of p from before to after. Access that
 // the app already has needs no permission, except as described for CheckEntry. before is the zero App for a new app.
 func (p Project) CheckPermissions(before, after App) error {
-	if err := cmp.Or(p.CheckEntry(before), p.CheckEntry(after)); err != nil {
+	if err := p.CheckEntry(before); err != nil {
+		return err
+	}
+	if err := p.CheckEntry(after); err != nil {
 		return err
 	}
 	return p.CheckNewAccess(before, after)

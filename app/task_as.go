@@ -79,7 +79,10 @@ func (m Mounts) CheckRunAs(who Principal, run App) error {
 			return Forbidden("%s has no access to the volume %s, which the app mounts: ask an admin to run the task", who.Name, key)
 		}
 	}
-	return cmp.Or(m.CheckEntry(who, &run), m.Project.For(who).CheckPermissions(App{}, run))
+	if err := m.CheckEntry(who, &run); err != nil {
+		return err
+	}
+	return m.Project.For(who).CheckPermissions(App{}, run)
 }
 
 // runsAs checks a task with TaskOptions.As, before the app's settings are added.

@@ -1,7 +1,6 @@
 package apply
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -64,7 +63,10 @@ func (c turnChooser) choose(ctx context.Context, t directoryTurn) (bool, error) 
 	cells, err := c.Brain.Cells(ctx)
 	i := slices.IndexFunc(cells, func(o api.CellStatus) bool { return o.ID == t.cell && o.State == app.CellAlive && !o.Draining })
 	if i < 0 {
-		return false, cmp.Or(err, refuse(fmt.Errorf("cell %s, which has it, is down or drained", t.cell)))
+		if err != nil {
+			return false, err
+		}
+		return false, refuse(fmt.Errorf("cell %s, which has it, is down or drained", t.cell))
 	}
 
 	c.Progress.Info("Measuring %s", t.name)
@@ -88,7 +90,7 @@ func (c turnChooser) choose(ctx context.Context, t directoryTurn) (bool, error) 
 	}
 
 	c.bytes[t.cell] += size - t.leftover.Bytes
-	err = cmp.Or(checkRoom(cells[i].Cell, c.bytes[t.cell]), c.checkNoTasks(ctx, t))
+	err = errors.Join(checkRoom(cells[i].Cell, c.bytes[t.cell]), c.checkNoTasks(ctx, t))
 	switch {
 	case err != nil && c.preview: // the user still wants to see the other sizes
 		c.Progress.Warn("%v", refuse(err))

@@ -1,7 +1,6 @@
 package apply
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -59,8 +58,11 @@ func (b *binder) planSwitch(d, holder *directory, m mounting) error {
 		u.Source = filepath.Dir(withoutLinks(u.Source))
 	}
 	to, refusal, err := b.cell.grant(b.source.reader, d.project, u.Bind)
-	if err != nil || refusal != "" {
-		return cmp.Or(err, fail(BadInput, fmt.Errorf("can't write to %s: %s", u.Name(), refusal)))
+	if err != nil {
+		return err
+	}
+	if refusal != "" {
+		return fail(BadInput, fmt.Errorf("can't write to %s: %s", u.Name(), refusal))
 	}
 
 	s.to = to
@@ -195,10 +197,15 @@ func (e *Engine) checkConverting(ctx context.Context, keys []app.VolumeKey) erro
 	}
 
 	all, err := e.Brain.Volumes(ctx)
-	for _, key := range keys {
-		err = cmp.Or(err, findVolume(all, key).CheckConverting())
+	if err != nil {
+		return err
 	}
-	return err
+	for _, key := range keys {
+		if err := findVolume(all, key).CheckConverting(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // moveCopies carries out the switches of d. The volumes have to be removed, or the project would go back to them after 'down'.

@@ -132,8 +132,11 @@ func (b *binder) planTurn(d *directory, last app.DirectoryUse) error {
 	if err == nil && refusal == "" && m.volumes[true].Source != source {
 		refusal = "the services mount " + source + ", so run this in that project's directory"
 	}
-	if err != nil || refusal != "" {
-		return cmp.Or(err, refuse("%s", refusal))
+	if err != nil {
+		return err
+	}
+	if refusal != "" {
+		return refuse("%s", refusal)
 	}
 
 	d.turned = true

@@ -147,7 +147,10 @@ func (b *binder) place() (err error) {
 	b.remindOfUnconverted()
 	for _, d := range b.directories {
 		if d.cell == "" {
-			if err := cmp.Or(b.checkCopy(d), b.copyDirectory(d)); err != nil {
+			if err := b.checkCopy(d); err != nil {
+				return err
+			}
+			if err := b.copyDirectory(d); err != nil {
 				return err
 			}
 		}
@@ -172,7 +175,10 @@ func (b *binder) place() (err error) {
 	b.finishForks()
 	b.pin()
 	b.remindOfGuests()
-	return cmp.Or(b.checkMoves(), b.validate())
+	if err := b.checkMoves(); err != nil {
+		return err
+	}
+	return b.validate()
 }
 
 // inspect gathers the facts about this machine that Plan needs.

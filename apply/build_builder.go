@@ -61,7 +61,10 @@ func (e *Engine) withDescriptor(reader *safefs.Reader, r app.BuildRequest, dir s
 	if errors.Is(err, fs.ErrNotExist) {
 		return r, nil
 	}
-	if err = cmp.Or(err, toml.Unmarshal(text, &file)); err != nil {
+	if err != nil {
+		return r, fail(BadFile, fmt.Errorf("read %s: %w", descriptorName, err))
+	}
+	if err := toml.Unmarshal(text, &file); err != nil {
 		return r, fail(BadFile, fmt.Errorf("read %s: %w", descriptorName, err))
 	}
 

@@ -175,10 +175,10 @@ func (b *serviceBuilder) setSecrets(ctx context.Context, r app.BuildRequest) err
 		if change.Changed && len(change.Apps) > 0 {
 			return cannotRehearse("changing the secret " + name + ", which both a build and a service use,")
 		}
-		if err == nil {
-			_, err = b.e.Brain.SetSecret(ctx, b.secrets[i].Name, content, false)
-		}
 		if err != nil {
+			return fmt.Errorf("set the secret %s for a build: %w", b.secrets[i].Name, err)
+		}
+		if _, err := b.e.Brain.SetSecret(ctx, b.secrets[i].Name, content, false); err != nil {
 			return fmt.Errorf("set the secret %s for a build: %w", b.secrets[i].Name, err)
 		}
 	}

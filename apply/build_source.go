@@ -62,9 +62,10 @@ func openSource(reader *safefs.Reader, dir string, b app.Build) (*buildSource, e
 		s.included = []string{file, own, ".dockerignore"}
 		patterns, err = s.readPatterns(ignorefile.ReadAll, own, ".dockerignore")
 	}
-	if err == nil {
-		s.ignore, err = patternmatcher.New(patterns)
+	if err != nil {
+		return nil, fail(BadFile, fmt.Errorf("read the ignore file: %w", err))
 	}
+	s.ignore, err = patternmatcher.New(patterns)
 	if err != nil {
 		return nil, fail(BadFile, fmt.Errorf("read the ignore file: %w", err))
 	}

@@ -118,7 +118,10 @@ func (src *Source) openFiles(ctx context.Context) (ComposeProject, error) {
 		p, err = compose.LoadWith(ctx, src.reader, dir, files, src.composeEnv(), o)
 	}
 	if err != nil {
-		return ComposeProject{}, cmp.Or(src.checkLinks(), composeError(files, err))
+		if err := src.checkLinks(); err != nil {
+			return ComposeProject{}, err
+		}
+		return ComposeProject{}, composeError(files, err)
 	}
 
 	name := cmp.Or(src.Project, p.Name)

@@ -234,7 +234,10 @@ func inOrder(ctx context.Context, services []app.Status, waitsFor func(a, b *app
 		})
 	}
 	all.Wait()
-	return cmp.Or(ctx.Err(), errors.Join(errs...))
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	return errors.Join(errs...)
 }
 
 // withoutCycles returns the adjacency lists of a graph with n nodes, omitting edges that close a cycle.

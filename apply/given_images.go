@@ -89,7 +89,10 @@ func (f *Files) UseImages(images GivenImages) error {
 // PrepareSourceImage is PrepareSource for a directory whose image is given.
 func (e *Engine) PrepareSourceImage(ctx context.Context, name string, images GivenImages, env map[string]string) (*Deployment, error) {
 	a, err := e.appOrDefault(ctx, name)
-	if err := cmp.Or(err, images.check([]app.App{a})); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := images.check([]app.App{a}); err != nil {
 		return nil, err
 	}
 	source := app.ReleaseSource{App: name, Variables: []string{"*"}}

@@ -157,10 +157,10 @@ func (e *Engine) preStart(ctx context.Context, service app.App) error {
 			maps.DeleteFunc(tags, func(_ api.TagName, t app.ImageTag) bool { return t.IsOfOtherProject() })
 			a = withImage(a, app.App{}, tags)
 		}
-		if err == nil {
-			err = e.runHook(ctx, a)
-		}
 		if err != nil {
+			return fmt.Errorf("service %q pre_start[%d]: %w", service.ServiceName(), i, err)
+		}
+		if err := e.runHook(ctx, a); err != nil {
 			return fmt.Errorf("service %q pre_start[%d]: %w", service.ServiceName(), i, err)
 		}
 	}

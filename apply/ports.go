@@ -76,7 +76,9 @@ func (d *Deployment) fitPorts(a *app.App, have app.App, state State) {
 			}
 		case r.PerInstance:
 			// The file names no port that it could miss, and the service has a URL.
-			err := cmp.Or(state.refusal(a.Name, app.PermissionPorts, "ports of the routers"), d.reasonToStayClosed(r, have))
+			refusal := state.refusal(a.Name, app.PermissionPorts, "ports of the routers")
+			reasonToStayClosed := d.reasonToStayClosed(r, have)
+			err := cmp.Or(refusal, reasonToStayClosed)
 			isFork := state.project(app.ProjectOf(a.Name)).Fork != nil // no permission would help
 			if err != nil && r.ExternalPort == 0 && !slices.Contains(have.PortRoutes, r) && !isFork {
 				note("port %d is not published, because %v", r.Port, err)

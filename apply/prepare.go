@@ -23,16 +23,18 @@ func (e *Engine) Prepare(ctx context.Context, f *Files, o Options) (*Deployment,
 	}
 
 	state, err := e.readState(ctx, f)
-	if err == nil {
-		err = e.Brain.CheckProtocol(ctx)
-	}
-	if err == nil && !o.Preview {
-		err = e.endHelpers(ctx, f, &state)
-	}
-	if err == nil {
-		err = e.placeBinds(ctx, f, state, o.Preview)
-	}
 	if err != nil {
+		return nil, err
+	}
+	if err := e.Brain.CheckProtocol(ctx); err != nil {
+		return nil, err
+	}
+	if !o.Preview {
+		if err := e.endHelpers(ctx, f, &state); err != nil {
+			return nil, err
+		}
+	}
+	if err := e.placeBinds(ctx, f, state, o.Preview); err != nil {
 		return nil, err
 	}
 

@@ -33,7 +33,8 @@ func (e *Engine) ReadProject(ctx context.Context, name string) (ProjectContents,
 	tasks, tasksErr := e.Brain.Tasks(ctx)
 	volumes, volumesErr := e.Brain.Volumes(ctx)
 	repository, repositoryErr := e.Brain.Repository(ctx, name)
-	if err := cmp.Or(appsErr, schedulesErr, tasksErr, volumesErr, ignoreNotFound(repositoryErr)); err != nil {
+	repositoryErr = ignoreNotFound(repositoryErr)
+	if err := cmp.Or(appsErr, schedulesErr, tasksErr, volumesErr, repositoryErr); err != nil {
 		return ProjectContents{}, fmt.Errorf("read the project %s: %w", name, err)
 	}
 

@@ -74,11 +74,15 @@ func (e *Engine) OpenRehearsal(ctx context.Context, project string, release int)
 	request := app.ForkRequest{Name: rehearsalName(project, release), Purpose: app.ForkRehearsal}
 	request.TTL = new(app.Duration(app.FailedForkTTL))
 	f, err := e.Brain.CreateFork(ctx, project, request)
-	if err == nil {
-		f, err = e.Brain.AwaitFork(ctx, f.Name, func(text string) { e.Progress.Info(" %s", text) })
+	if err != nil {
+		return Rehearsal{}, err
 	}
-	if err != nil || f.State != app.ForkReady {
-		return Rehearsal{}, cmp.Or(err, errors.New(f.Error))
+	f, err = e.Brain.AwaitFork(ctx, f.Name, func(text string) { e.Progress.Info(" %s", text) })
+	if err != nil {
+		return Rehearsal{}, err
+	}
+	if f.State != app.ForkReady {
+		return Rehearsal{}, errors.New(f.Error)
 	}
 
 	vars, err := e.Brain.VariableValues(ctx, f.Name)
@@ -123,10 +127,10 @@ func cannotRehearse(what string) error {
 // rehearseRelease rehearses what d does in the project of a release.
 func (e *Engine) rehearseRelease(ctx context.Context, d *Deployment, release app.Deploy, startsAll bool) error {
 	images, err := e.pinImages(ctx, d)
-	if err == nil {
-		err = e.rehearse(ctx, rehearsedPlan{d, release.Project, images, startsAll}, release.Number)
-	}
 	if err != nil {
+		return err
+	}
+	if err := e.rehearse(ctx, rehearsedPlan{d, release.Project, images, startsAll}, release.Number); err != nil {
 		return err
 	}
 

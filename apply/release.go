@@ -173,8 +173,8 @@ func (r *release) end(ctx context.Context, progress app.ReleaseProgress, err err
 
 	for _, id := range ids {
 		switch refusal := r.report(ctx, id, report, err != nil); {
-		case errors.Is(refusal, app.ErrConflict):
-			err = cmp.Or(err, fail(Failed, refusal))
+		case errors.Is(refusal, app.ErrConflict) && err == nil:
+			err = fail(Failed, refusal)
 		case refusal != nil && err == nil:
 			r.Progress.Warn("the brain doesn't know yet that the release is complete: %v", refusal)
 		case refusal == nil && progress == app.ReleaseFailed:

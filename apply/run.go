@@ -87,22 +87,22 @@ func (e *Engine) Run(ctx context.Context, d *Deployment) (ran bool, err error) {
 // setUp makes the preparations for the first step.
 func (c *convergence) setUp(ctx context.Context, d *Deployment) (err error) {
 	err = c.checkPorts(ctx, slices.DeleteFunc(slices.Clone(d.Steps), func(s Step) bool { return c.NoStart || c.leaves(&s) }))
-	if err == nil {
-		err = c.recordSources(ctx, d)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		err = c.haltOutdated(ctx)
+	if err := c.recordSources(ctx, d); err != nil {
+		return err
 	}
-	if err == nil {
-		err = c.provide(ctx, d)
+	if err := c.haltOutdated(ctx); err != nil {
+		return err
 	}
-	if err == nil {
-		_, err = c.putLogDrains(ctx, d.files, false)
+	if err := c.provide(ctx, d); err != nil {
+		return err
 	}
-	if err == nil {
-		err = c.stopPredecessors(ctx, d)
+	if _, err := c.putLogDrains(ctx, d.files, false); err != nil {
+		return err
 	}
-	return err
+	return c.stopPredecessors(ctx, d)
 }
 
 // reportSteps tells Progress the results of the steps that the brain has accepted.

@@ -1,7 +1,6 @@
 package apply
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,7 +52,10 @@ func (e *Engine) startExisting(ctx context.Context, steps []Step, o UpOptions, r
 	c.restarting = restart
 	c.run(ctx)
 	_, failed := c.results()
-	return cmp.Or(ctx.Err(), errors.Join(failed...))
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	return errors.Join(failed...)
 }
 
 // existingSteps returns a no-op step for each service in the files or, without files, for each existing service.

@@ -1,7 +1,6 @@
 package apply
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -20,11 +19,18 @@ func (f *Files) checkVariables(steps []Step, state State) error {
 		}
 	}
 
-	err := cmp.Or(f.variablesErr, f.checkForeign(state))
-	for _, v := range f.variables {
-		err = cmp.Or(err, v.checkUnknown(steps))
+	if f.variablesErr != nil {
+		return f.variablesErr
 	}
-	return err
+	if err := f.checkForeign(state); err != nil {
+		return err
+	}
+	for _, v := range f.variables {
+		if err := v.checkUnknown(steps); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkUnknown returns a Failure if a step would replace a setting only because a variable's value is unknown.

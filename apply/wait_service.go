@@ -1,7 +1,6 @@
 package apply
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -142,8 +141,11 @@ func (s *service) hasStarted() check {
 		}
 
 		done, err := order.checkStarted(now, at)
+		if err != nil {
+			return false, err
+		}
 		surplus := slices.ContainsFunc(now.Instances, func(in app.Instance) bool { return !in.Stray && in.Index >= now.App.Instances })
-		return done && !surplus, cmp.Or(err, hookError(now))
+		return done && !surplus, hookError(now)
 	}
 }
 

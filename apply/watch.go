@@ -167,13 +167,14 @@ func (w *watchSession) rebuild(ctx context.Context, services []string) error {
 	defer end()
 
 	d, err := w.Prepare(ctx, f, o)
-	if err == nil {
-		err = w.Up(ctx, d)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		w.log(fmt.Sprintf("service(s) %q successfully built", services))
+	if err := w.Up(ctx, d); err != nil {
+		return err
 	}
-	return err
+	w.log(fmt.Sprintf("service(s) %q successfully built", services))
+	return nil
 }
 
 // containers returns a service's containers, without one-off containers.

@@ -1,7 +1,6 @@
 package auth
 
 import (
-	"cmp"
 	"strings"
 	"time"
 
@@ -37,7 +36,10 @@ func (s *Secrets) JoinBrain(ca *CA, token, name string, csr []byte, ttl time.Dur
 
 func (s *Secrets) joinAs(brain bool, ca *CA, token, name string, csr []byte, ttl time.Duration) ([]byte, error) {
 	return s.enroll(ca, name, csr, ttl, func(st *state, now time.Time) error {
-		return cmp.Or(st.checkKind(secretOf(token), brain, now), st.useToken(secretOf(token), name, now))
+		if err := st.checkKind(secretOf(token), brain, now); err != nil {
+			return err
+		}
+		return st.useToken(secretOf(token), name, now)
 	})
 }
 

@@ -95,10 +95,10 @@ func parseRequest(csr []byte) (*x509.CertificateRequest, error) {
 	}
 
 	request, err := x509.ParseCertificateRequest(block.Bytes)
-	if err == nil {
-		err = request.CheckSignature()
-	}
 	if err != nil {
+		return nil, app.Invalid("invalid certificate request: %v", err)
+	}
+	if err := request.CheckSignature(); err != nil {
 		return nil, app.Invalid("invalid certificate request: %v", err)
 	}
 

@@ -83,10 +83,10 @@ func (u *Users) Invited(code string) (found User, err error) {
 // password stop working. After an error, such as an ErrInvalid for the password, the invitation is as it was.
 func (u *Users) Accept(code string, password Secret) (User, Secret, error) {
 	user, err := u.Invited(code)
-	if err == nil {
-		err = validPassword(user.Name, password)
-	}
 	if err != nil {
+		return User{}, "", err
+	}
+	if err := validPassword(user.Name, password); err != nil {
 		return User{}, "", err
 	}
 

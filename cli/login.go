@@ -141,7 +141,10 @@ func (l *login) accept(ctx context.Context, code string, passwordStdin bool) (er
 		return err
 	}
 	l.target.Token = user.Token
-	if err := cmp.Or(cmdutil.SaveTarget(l.name, l.target), l.finish(ctx)); err != nil { // the token is saved even if the brain is gone
+	if err := cmdutil.SaveTarget(l.name, l.target); err != nil { // first, so that the token is saved even if the brain is gone
+		return err
+	}
+	if err := l.finish(ctx); err != nil {
 		return err
 	}
 	if !passwordStdin {

@@ -471,7 +471,13 @@ func (a cfApp) check() error {
 	}
 	next := a.next()
 	next.Image = cmp.Or(next.Image, anyImage)
-	return cmp.Or(checkName(a.Name), checkVariables(a.Change.Env), next.WithDefaults().Validate())
+	if err := checkName(a.Name); err != nil {
+		return err
+	}
+	if err := checkVariables(a.Change.Env); err != nil {
+		return err
+	}
+	return next.WithDefaults().Validate()
 }
 
 type appPermissions struct {

@@ -1,7 +1,6 @@
 package cloudfoundry
 
 import (
-	"cmp"
 	"encoding/json"
 	"maps"
 	"slices"
@@ -167,7 +166,10 @@ func (c *call) createBinding() (any, error) {
 func (c *call) changeBinding() (any, error) {
 	var in struct{ Metadata metadata }
 	b, err := c.pathBinding()
-	if err := cmp.Or(err, c.decode(&in)); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
 	b.metadata = b.metadata.merge(in.Metadata)

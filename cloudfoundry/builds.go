@@ -68,9 +68,10 @@ func findInApps[T any](c *call, what string, of func(cfApp) []T, is func(T) bool
 	}
 
 	var none T
-	if err == nil {
-		err = notFound(what)
+	if err != nil {
+		return cfApp{}, none, err
 	}
+	err = notFound(what)
 	return cfApp{}, none, err
 }
 
@@ -205,7 +206,10 @@ func (c *call) changeBuild() (any, error) {
 		State    string
 	}
 	a, b, err := c.pathBuild()
-	if err := cmp.Or(err, c.decode(&in)); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
 

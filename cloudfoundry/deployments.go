@@ -173,7 +173,10 @@ func (c *call) createDeployment() (any, error) {
 
 	how := app.RolloutOptions{Strategy: cmp.Or(in.Strategy, app.Rolling), MaxInFlight: cmp.Or(in.Options.MaxInFlight, 1)}
 	a, err := c.app(in.Relationships.App.Data.GUID)
-	if err := cmp.Or(err, how.Validate()); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := how.Validate(); err != nil {
 		return nil, err
 	}
 	if len(in.Options.Canary.Steps) > 0 {
@@ -311,7 +314,13 @@ func (c *call) showDeployment() (any, error) {
 		if r := a.status.App.Rollout; d.isLatest(a) && r.State == app.RolloutFailed {
 			err = rolloutError(a.status.App)
 		} else if d.reason(a) == "DEPLOYED" { // it asks for the instances next
-			err = cmp.Or(c.finishDeployment(a, d), c.waitStarted(a.status.App), c.waitOthers(a.GUID, began))
+			if err := c.finishDeployment(a, d); err != nil {
+				return nil, err
+			}
+			if err := c.waitStarted(a.status.App); err != nil {
+				return nil, err
+			}
+			err = c.waitOthers(a.GUID, began)
 		}
 	}
 	return c.deploymentResource(a, d), err
@@ -346,7 +355,10 @@ func (c *call) saveDeployment(a cfApp, d deploymentRecord) error {
 func (c *call) changeDeployment() (any, error) {
 	var in struct{ Metadata metadata }
 	a, d, err := c.pathDeployment()
-	if err := cmp.Or(err, c.decode(&in)); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
 	d.Metadata = d.Metadata.merge(in.Metadata)

@@ -224,7 +224,10 @@ func (c *call) changeDestinations() (any, error) {
 	}
 
 	r, err := c.pathRoute()
-	if err := cmp.Or(err, c.decode(&in)); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
 
@@ -279,7 +282,10 @@ func (c *call) pathDestination() (cfRoute, destination, error) {
 func (c *call) changeDestination() (any, error) {
 	var in struct{ Protocol string }
 	r, d, err := c.pathDestination()
-	if err := cmp.Or(err, c.decode(&in)); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
 	d.http2 = in.Protocol == "http2"
@@ -288,10 +294,10 @@ func (c *call) changeDestination() (any, error) {
 
 func (c *call) removeDestination() (any, error) {
 	r, d, err := c.pathDestination()
-	if err == nil {
-		err = c.saveRoute(r.routeRecord) // it stays
-	}
 	if err != nil {
+		return nil, err
+	}
+	if err := c.saveRoute(r.routeRecord); err != nil { // it stays
 		return nil, err
 	}
 	return nil, c.unmapRoute(r.routeRecord, d.app.GUID)

@@ -141,7 +141,10 @@ func (c *call) createDomain() (any, error) {
 		RouterGroup struct{ GUID string } `json:"router_group"`
 	}
 	all, err := c.allDomains()
-	if err := cmp.Or(err, c.decode(&in)); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
 
@@ -172,7 +175,10 @@ func (c *call) createDomain() (any, error) {
 func (c *call) changeDomain() (any, error) {
 	var in struct{ Metadata metadata }
 	d, err := c.domain(c.r.PathValue("domain"))
-	if err := cmp.Or(err, c.decode(&in)); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
 	d.Metadata = d.Metadata.merge(in.Metadata)

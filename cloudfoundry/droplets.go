@@ -99,9 +99,10 @@ func (c *call) pathDroplet(guid string) (cfApp, buildRecord, error) {
 
 func (c *call) showDroplet() (any, error) {
 	a, b, err := c.pathDroplet(c.r.PathValue("droplet"))
-	if err == nil {
-		b, err = c.follow(b, holdTime)
+	if err != nil {
+		return nil, err
 	}
+	b, err = c.follow(b, holdTime)
 	if err != nil {
 		return nil, err
 	}
@@ -152,10 +153,10 @@ func (c *call) setDroplet() (any, error) {
 	}
 
 	a, err := c.pathApp()
-	if err == nil {
-		err = c.useDroplet(&a, in.Data.GUID)
-	}
 	if err != nil {
+		return nil, err
+	}
+	if err := c.useDroplet(&a, in.Data.GUID); err != nil {
 		return nil, err
 	}
 	return c.dropletRelation(a, in.Data.GUID), nil
@@ -244,7 +245,10 @@ func (c *call) createDroplet() (any, error) {
 func (c *call) changeDroplet() (any, error) {
 	var in struct{ Metadata metadata }
 	a, b, err := c.pathDroplet(c.r.PathValue("droplet"))
-	if err := cmp.Or(err, c.decode(&in)); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
 	b, err = c.updateBuild(b.GUID, func(b *buildRecord) { b.DropletMetadata = b.DropletMetadata.merge(in.Metadata) })

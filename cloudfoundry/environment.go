@@ -94,7 +94,10 @@ func (c *call) taskEnvironment(a cfApp) (map[string]string, error) {
 	}
 
 	var about identity
-	if err := cmp.Or(json.Unmarshal([]byte(env[vcapApplication]), &about), c.addRoutes(&about, a)); err != nil {
+	if err := json.Unmarshal([]byte(env[vcapApplication]), &about); err != nil {
+		return nil, err
+	}
+	if err := c.addRoutes(&about, a); err != nil {
 		return nil, err
 	}
 
@@ -153,9 +156,10 @@ func (s *Server) groupVariables(name string) (map[string]string, error) {
 	}
 
 	data, err := s.cfg.Key.Decrypt(g.Encrypted, name)
-	if err == nil {
-		err = json.Unmarshal(data, &all)
+	if err != nil {
+		return all, err
 	}
+	err = json.Unmarshal(data, &all)
 	return all, err
 }
 
@@ -177,7 +181,10 @@ func (c *call) changeEnvGroup() (any, error) {
 	var in struct{ Var map[string]json.RawMessage }
 	name := c.r.PathValue("name")
 	all, err := c.groupVariables(name)
-	if err := cmp.Or(err, c.decode(&in)); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
 
@@ -186,7 +193,13 @@ func (c *call) changeEnvGroup() (any, error) {
 	change.applyTo(&trial, launchPlain)
 
 	data, err := json.Marshal(trial.Env)
-	if err := cmp.Or(err, checkVariables(change.Env), trial.WithDefaults().Validate()); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := checkVariables(change.Env); err != nil {
+		return nil, err
+	}
+	if err := trial.WithDefaults().Validate(); err != nil {
 		return nil, err
 	}
 	if err := c.envGroups.put(name, envGroup{c.cfg.Key.Encrypt(data, name), time.Now()}); err != nil {
@@ -223,15 +236,26 @@ func (c *call) showEnv() (any, error) {
 		s, err := c.lattice.Service(c.r.Context(), app.JoinName(name, a.project()))
 		return s.ServiceSpec, err
 	})
+	if err != nil {
+		return nil, err
+	}
 
-	running, err2 := c.groupVariables("running")
-	staging, err3 := c.groupVariables("staging")
+	running, err := c.groupVariables("running")
+	if err != nil {
+		return nil, err
+	}
+	staging, err := c.groupVariables("staging")
+	if err != nil {
+		return nil, err
+	}
+
 	out := envResource{Variables: a.variables(), Staging: staging, Running: running}
 	out.System.Services = json.RawMessage(services)
 	about := &out.Application.About
 	about.identity = c.identity(a)
 	about.Limits = map[string]int{"mem": next.MemoryMB, "disk": next.DiskMB, "fds": app.DefaultOpenFiles}
-	return out, cmp.Or(err, err2, err3, c.addRoutes(&about.identity, a))
+	err = c.addRoutes(&about.identity, a)
+	return out, err
 }
 
 func (c *call) showVariables() (any, error) {

@@ -1,7 +1,6 @@
 package cloudfoundry
 
 import (
-	"cmp"
 	"time"
 
 	"lattice/app"
@@ -130,7 +129,10 @@ func (c *call) listFeatures() (any, error) {
 func (c *call) feature() (any, error) {
 	var in struct{ Enabled *bool }
 	all, setSSH, err := c.features()
-	if err := cmp.Or(err, c.decode(&in)); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
 

@@ -1,7 +1,6 @@
 package cloudfoundry
 
 import (
-	"cmp"
 	"errors"
 	"maps"
 	"reflect"
@@ -48,7 +47,7 @@ func (c *call) recordStart(a *cfApp, now app.App, fromGroup []string) error {
 		err = c.setRouting(a, *late.Routing)
 	}
 	if late.Instances != nil && st.App.Instances == now.Instances {
-		err = cmp.Or(err, c.scale(a, scaleRequest{Instances: late.Instances}))
+		err = errors.Join(err, c.scale(a, scaleRequest{Instances: late.Instances}))
 	}
 	return err
 }

@@ -1,7 +1,6 @@
 package cloudfoundry
 
 import (
-	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -76,8 +75,11 @@ func (c *call) showJob() (any, error) {
 		}
 
 		_, b, err := c.pathDroplet(guid)
+		if isNotFound(err) {
+			return nil, notFound("Job")
+		}
 		if err != nil {
-			return nil, cmp.Or(ignoreNotFound(err), notFound("Job"))
+			return nil, err
 		}
 		if b, err = c.follow(b, holdTime); err != nil {
 			return nil, err

@@ -2,7 +2,6 @@ package cloudfoundry
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -47,10 +46,22 @@ func (c *call) createManaged(in serviceRequest, project string, services []cfSer
 	if isNotFound(err) {
 		err = unprocessable("Invalid service plan. `cf marketplace` lists the plans.")
 	}
-	parameters, err2 := parseServiceParameters(in.Parameters)
-	apps, err3 := c.allApps()
-	volumes, err4 := c.lattice.Volumes(c.r.Context())
-	if err := cmp.Or(err, err2, err3, err4, in.checkManaged()); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	parameters, err := parseServiceParameters(in.Parameters)
+	if err != nil {
+		return nil, err
+	}
+	apps, err := c.allApps()
+	if err != nil {
+		return nil, err
+	}
+	volumes, err := c.lattice.Volumes(c.r.Context())
+	if err != nil {
+		return nil, err
+	}
+	if err := in.checkManaged(); err != nil {
 		return nil, err
 	}
 
@@ -93,9 +104,18 @@ func (c *call) createManaged(in serviceRequest, project string, services []cfSer
 // changeManaged changes the name, tags or metadata of s, which has its credentials.
 func (c *call) changeManaged(s cfService, in serviceRequest) (any, error) {
 	wanted, err := parseServiceParameters(in.Parameters)
-	now, err2 := c.parametersOf(s)
-	t, err3 := c.plan(c.planGUID(s.Template))
-	if err := cmp.Or(err, err2, err3, in.checkManaged()); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	now, err := c.parametersOf(s)
+	if err != nil {
+		return nil, err
+	}
+	t, err := c.plan(c.planGUID(s.Template))
+	if err != nil {
+		return nil, err
+	}
+	if err := in.checkManaged(); err != nil {
 		return nil, err
 	}
 

@@ -210,8 +210,17 @@ func (c *call) planApp(s spaceRecord, m manifestApp) (func() error, error) {
 	}
 
 	routing, routes, err := c.planRoutes(s, a, m)
-	bindings, err2 := c.planBindings(s, m)
-	if err := cmp.Or(trial.check(), err, err2, c.checkQuota(trial), c.checkProcesses(a, m)); err != nil {
+	bindings, bindingsErr := c.planBindings(s, m)
+	if err := trial.check(); err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(err, bindingsErr); err != nil {
+		return nil, err
+	}
+	if err := c.checkQuota(trial); err != nil {
+		return nil, err
+	}
+	if err := c.checkProcesses(a, m); err != nil {
 		return nil, err
 	}
 	if err := c.checkImage(stackImage(m.Stack, "")); err != nil {

@@ -114,7 +114,10 @@ func parseManifestApp(n *yaml.Node) (m manifestApp, ignored []string, err error)
 	_ = yaml.DecodeKnown(n, &named) // err has the same error, or an earlier one
 	switch {
 	case named.Name == "":
-		return m, nil, cmp.Or(err, app.Invalid("line %d: an application has no name", n.Line))
+		if err != nil {
+			return m, nil, err
+		}
+		return m, nil, app.Invalid("line %d: an application has no name", n.Line)
 	case err != nil: // omit the line number, which doesn't match the user's file: cf regenerates the YAML
 		_, problem, _ := strings.Cut(err.Error(), ": ")
 		return m, nil, unprocessable("For application '%.100s': %s", named.Name, problem)

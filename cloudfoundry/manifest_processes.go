@@ -30,10 +30,13 @@ func (c *call) checkProcesses(a cfApp, m manifestApp) error {
 				return err
 			}
 		}
-		if err = w.applyTo(&p.Change, p.next()); err == nil {
-			err = cmp.Or(p.check(), c.checkQuota(p))
+		if err := w.applyTo(&p.Change, p.next()); err != nil {
+			return unprocessable("Process %q: %v", w.Type, err)
 		}
-		if err != nil {
+		if err := p.check(); err != nil {
+			return unprocessable("Process %q: %v", w.Type, err)
+		}
+		if err := c.checkQuota(p); err != nil {
 			return unprocessable("Process %q: %v", w.Type, err)
 		}
 	}

@@ -1,7 +1,6 @@
 package cloudfoundry
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -156,7 +155,10 @@ func (c *call) showPackage() (any, error) {
 func (c *call) changePackage() (any, error) {
 	var in struct{ Metadata metadata }
 	_, p, err := c.pathPackage(c.r.PathValue("package"))
-	if err := cmp.Or(err, c.decode(&in)); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
 	p.Metadata = p.Metadata.merge(in.Metadata)

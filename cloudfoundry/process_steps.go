@@ -119,13 +119,14 @@ func (c *call) settle(guid string) error {
 			_, failure := c.lattice.SetStopped(c.r.Context(), p.App, true)
 			err = cmp.Or(err, failure)
 		case step == startProcess && (p.status != nil || !c.background): // only users claim names and routes
-			err = cmp.Or(err, c.runProcess(a, p))
+			failure := c.runProcess(a, p)
+			err = cmp.Or(err, failure)
 		}
 	}
 	if a.isChanging() || c.r.Context().Err() != nil || errors.Is(err, app.ErrUnavailable) || errors.Is(err, app.ErrConflict) {
 		return err // there is another try
 	}
-	return cmp.Or(err, c.setUnsettled(guid, false, app.Owner{}))
+	return errors.Join(err, c.setUnsettled(guid, false, app.Owner{})) // another try wouldn't help
 }
 
 // errNoCommand is wrapped by the error for a process that has nothing to run.

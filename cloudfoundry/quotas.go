@@ -201,7 +201,10 @@ func (c *call) setQuota() (any, error) {
 	}
 
 	q.Name = cmp.Or(in.Name, q.Name)
-	if err := cmp.Or(err, checkName(q.Name)); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := checkName(q.Name); err != nil {
 		return nil, err
 	}
 	if slices.ContainsFunc(c.allQuotas(), func(o quotaRecord) bool {
@@ -406,13 +409,19 @@ func (c *call) checkQuota(a cfApp) error {
 func (c *call) applyQuota() (any, error) {
 	var in refs
 	q, err := c.pathQuota()
-	if err = cmp.Or(err, c.decode(&in)); err == nil {
-		err = c.checkAssignment(q, in.guids())
+	if err != nil {
+		return nil, err
 	}
-	if err == nil {
-		err = c.assignQuota(q, in.guids())
+	if err := c.decode(&in); err != nil {
+		return nil, err
 	}
-	return refs{toMany(c.quotaUsers(q)).Data, c.selfLink()}, err
+	if err := c.checkAssignment(q, in.guids()); err != nil {
+		return nil, err
+	}
+	if err := c.assignQuota(q, in.guids()); err != nil {
+		return nil, err
+	}
+	return refs{toMany(c.quotaUsers(q)).Data, c.selfLink()}, nil
 }
 
 func (c *call) unapplyQuota() (any, error) {

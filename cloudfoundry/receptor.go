@@ -302,7 +302,10 @@ func (c *call) createDiegoTask() (any, error) {
 	}
 
 	t, _, err := manifest.ParseReceptorTask(c.body)
-	if err := cmp.Or(err, r.check()); err != nil {
+	if err != nil {
+		return nil, app.Invalid("%v", err)
+	}
+	if err := r.check(); err != nil {
 		return nil, app.Invalid("%v", err)
 	}
 	if t.Name == "" {
@@ -326,8 +329,12 @@ func (c *call) cancelDiegoTask() (any, error) {
 
 func (c *call) deleteDiegoTask() (any, error) {
 	name := c.r.PathValue("task")
-	if t, err := c.lattice.Task(c.r.Context(), name); err != nil || t.State != app.Completed {
-		return nil, cmp.Or(err, api.Errorf(app.ErrConflict, "the task %s hasn't completed: cancel it first", name))
+	t, err := c.lattice.Task(c.r.Context(), name)
+	if err != nil {
+		return nil, err
+	}
+	if t.State != app.Completed {
+		return nil, api.Errorf(app.ErrConflict, "the task %s hasn't completed: cancel it first", name)
 	}
 	if err := c.lattice.DeleteTask(c.r.Context(), name); err != nil {
 		return nil, err
@@ -402,7 +409,10 @@ func (c *call) markFresh() (any, error) {
 		}
 	}
 
-	if err := cmp.Or(checkName(d.Name), c.fresh.deleteWhere(freshDomain.expired)); err != nil {
+	if err := checkName(d.Name); err != nil {
+		return nil, err
+	}
+	if err := c.fresh.deleteWhere(freshDomain.expired); err != nil {
 		return nil, err
 	}
 	return nil, c.fresh.put(c.derive("fresh", d.User, d.Name), d)

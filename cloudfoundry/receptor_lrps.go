@@ -58,7 +58,10 @@ func (c *call) wantedLRPs() ([]lrp, error) {
 func (c *call) pathLRP() (lrp, error) {
 	all, err := c.wantedLRPs()
 	if len(all) == 0 {
-		return lrp{}, cmp.Or(err, notFound("Desired LRP"))
+		if err != nil {
+			return lrp{}, err
+		}
+		return lrp{}, notFound("Desired LRP")
 	}
 	return all[0], nil
 }
@@ -251,7 +254,10 @@ func (c *call) createDesired() (any, error) {
 	}
 
 	spec, unused, err := manifest.ParseLRP(c.body)
-	if err := cmp.Or(err, in.check()); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := in.check(); err != nil {
 		return nil, err
 	}
 
@@ -281,7 +287,13 @@ func (c *call) changeDesired() (any, error) {
 	}
 	var raw struct{ Routes map[string]json.RawMessage }
 	l, err := c.pathLRP()
-	if err := cmp.Or(err, c.decode(&in), c.decode(&raw)); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := c.decode(&in); err != nil {
+		return nil, err
+	}
+	if err := c.decode(&raw); err != nil {
 		return nil, err
 	}
 	if err := manifest.CheckHTTPRoutes(raw.Routes["cf-router"]); err != nil {
@@ -305,10 +317,10 @@ func (c *call) changeDesired() (any, error) {
 
 func (c *call) deleteDesired() (any, error) {
 	l, err := c.pathLRP()
-	if err == nil {
-		err = c.removeApp(l.cfApp)
-	}
 	if err != nil {
+		return nil, err
+	}
+	if err := c.removeApp(l.cfApp); err != nil {
 		return nil, err
 	}
 	return nil, c.diego.delete(l.App)
@@ -342,9 +354,10 @@ func (c *call) showActual() (any, error) {
 
 func (c *call) killActual() (any, error) {
 	l, index, err := c.pathActual()
-	if err == nil {
-		_, err = c.lattice.Restart(c.r.Context(), l.App, index)
+	if err != nil {
+		return nil, err
 	}
+	_, err = c.lattice.Restart(c.r.Context(), l.App, index)
 	return nil, err
 }
 

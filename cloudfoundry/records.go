@@ -1,8 +1,8 @@
 package cloudfoundry
 
 import (
-	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -40,7 +40,7 @@ type tables struct {
 // load reads the tables.
 func (s *Server) load() error {
 	s.setOwners()
-	return cmp.Or(
+	return errors.Join(
 		s.orgs.open("org", s),
 		s.spaces.open("space", s),
 		s.apps.open("app", s),
@@ -199,10 +199,10 @@ func (t *records[T]) update(guid string, change func(*T) error) (T, error) {
 			"delete some, or use fewer variables and annotations.", maxOwnerBytes>>20, t.kind, maxRowBytes>>20)
 	}
 
-	if err == nil {
-		err = t.rows.Put(guid, row)
-	}
 	if err != nil {
+		return row, err
+	}
+	if err := t.rows.Put(guid, row); err != nil {
 		return row, err
 	}
 

@@ -129,7 +129,10 @@ func (c *call) pathRevision() (cfApp, app.Revision, error) {
 			return a, r, err
 		}
 	}
-	return cfApp{}, app.Revision{}, cmp.Or(err, notFound("Revision"))
+	if err != nil {
+		return cfApp{}, app.Revision{}, err
+	}
+	return cfApp{}, app.Revision{}, notFound("Revision")
 }
 
 func (c *call) showRevision() (any, error) {
@@ -141,7 +144,10 @@ func (c *call) showRevision() (any, error) {
 func (c *call) changeRevision() (any, error) {
 	var in struct{ Metadata metadata }
 	a, r, err := c.pathRevision()
-	if err := cmp.Or(err, c.decode(&in)); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
 

@@ -335,7 +335,10 @@ func (s *Server) saveRoute(r routeRecord) error {
 func (c *call) changeRoute() (any, error) {
 	var in routeRequest
 	r, err := c.pathRoute()
-	if err := cmp.Or(err, c.decode(&in)); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
 	if err := r.setOptions(in.Options); err != nil {

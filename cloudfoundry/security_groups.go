@@ -269,7 +269,10 @@ func (c *call) setGroup() (any, error) {
 		g, err = c.pathGroup()
 	}
 	g.Name = cmp.Or(in.Name, g.Name)
-	if err := cmp.Or(err, checkName(g.Name)); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := checkName(g.Name); err != nil {
 		return nil, err
 	}
 	if slices.ContainsFunc(c.allGroups(), func(o securityGroup) bool { return o.GUID != g.GUID && strings.EqualFold(o.Name, g.Name) }) {
@@ -344,7 +347,10 @@ func (c *call) deleteGroup() (any, error) {
 func (c *call) bindGroup() (any, error) {
 	var in refs
 	g, err := c.pathGroup()
-	if err := cmp.Or(err, c.decode(&in)); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
 

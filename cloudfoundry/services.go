@@ -227,8 +227,14 @@ func (c *call) createService() (any, error) {
 	}
 
 	space, err := c.space(in.Relationships.Space.Data.GUID)
-	all, err2 := c.allServices()
-	if err := cmp.Or(err, err2, checkName(in.Name)); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	all, err := c.allServices()
+	if err != nil {
+		return nil, err
+	}
+	if err := checkName(in.Name); err != nil {
 		return nil, err
 	}
 	if in.Type == "managed" {
@@ -248,10 +254,14 @@ func (c *call) createService() (any, error) {
 func (c *call) changeService() (any, error) {
 	var in serviceRequest
 	s, err := c.pathService()
-	if err == nil {
-		s.Service, err = c.lattice.Service(c.r.Context(), s.Name)
+	if err != nil {
+		return nil, err
 	}
-	if err := cmp.Or(err, c.decode(&in)); err != nil {
+	s.Service, err = c.lattice.Service(c.r.Context(), s.Name)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
 	if s.isManaged() {
@@ -268,10 +278,13 @@ func serviceNameTaken(name string) error {
 // saveService stores s, which has its credentials, with the changes of a request.
 func (c *call) saveService(s cfService, in serviceRequest) (any, error) {
 	all, err := c.allServices()
+	if err != nil {
+		return nil, err
+	}
 	s.DisplayName = cmp.Or(in.Name, s.DisplayName)
 	s.Metadata = s.Metadata.merge(in.Metadata)
 
-	switch err := cmp.Or(err, checkName(s.InstanceName())); {
+	switch err := checkName(s.InstanceName()); {
 	case err != nil:
 		return nil, err
 	case in.RouteService != "":
@@ -345,9 +358,10 @@ func (c *call) syncDrain(s cfService) error {
 	}
 
 	url, err := c.cfg.Key.Decrypt(s.Drain, s.GUID())
-	if err == nil {
-		_, err = c.lattice.PutLogDrain(c.contextAs(who), s.logDrain(string(url), apps), false)
+	if err != nil {
+		return err
 	}
+	_, err = c.lattice.PutLogDrain(c.contextAs(who), s.logDrain(string(url), apps), false)
 	return err
 }
 

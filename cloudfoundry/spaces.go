@@ -288,7 +288,10 @@ func (c *call) checkSpaceName(s spaceRecord) error {
 	}) {
 		return unprocessable("Name must be unique per organization")
 	}
-	return cmp.Or(err, checkName(s.Name))
+	if err != nil {
+		return err
+	}
+	return checkName(s.Name)
 }
 
 func (c *call) changeSpace() (any, error) {

@@ -22,15 +22,16 @@ func (c *call) run(restart bool) (any, error) {
 	}
 
 	began := time.Now()
-	if err == nil {
-		err = c.waitStarted(a.status.App)
+	if err != nil {
+		return nil, err
 	}
-	if err == nil {
-		err = c.waitOthers(a.GUID, began)
+	if err := c.waitStarted(a.status.App); err != nil {
+		return nil, err
 	}
-	if err == nil {
-		a, err = c.pathApp()
+	if err := c.waitOthers(a.GUID, began); err != nil {
+		return nil, err
 	}
+	a, err = c.pathApp()
 	if err != nil {
 		return nil, err
 	}

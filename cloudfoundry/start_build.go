@@ -103,7 +103,10 @@ func (c *call) stagingRequest(b buildRecord, a cfApp, build app.Build) (r app.Bu
 	next := a.next()
 	stack := cmp.Or(b.Stack, a.Stack, defaultStack)
 	platforms, err := c.buildPlatforms(next)
-	if err := cmp.Or(err, c.checkBase(stack, build)); err != nil {
+	if err != nil {
+		return r, err
+	}
+	if err := c.checkBase(stack, build); err != nil {
 		return r, err
 	}
 

@@ -247,7 +247,10 @@ func (c *call) showTask() (any, error) {
 func (c *call) changeTask() (any, error) {
 	var in struct{ Metadata metadata }
 	t, now, err := c.pathTask()
-	if err := cmp.Or(err, c.decode(&in)); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
 	t.Metadata = t.Metadata.merge(in.Metadata)
@@ -256,9 +259,10 @@ func (c *call) changeTask() (any, error) {
 
 func (c *call) cancelTask() (any, error) {
 	t, now, err := c.pathTask()
-	if err == nil {
-		now, err = c.lattice.CancelTask(c.r.Context(), now.Name)
+	if err != nil {
+		return nil, err
 	}
+	now, err = c.lattice.CancelTask(c.r.Context(), now.Name)
 	if err != nil {
 		return nil, err
 	}

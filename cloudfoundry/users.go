@@ -84,10 +84,10 @@ func (c *call) showUser() (any, error) {
 
 func (c *call) deleteUser() (any, error) {
 	u, err := c.user(c.r.PathValue("guid"), "")
-	if err == nil {
-		err = c.lattice.RemoveUser(c.r.Context(), u.Name)
-	}
 	if err != nil {
+		return nil, err
+	}
+	if err := c.lattice.RemoveUser(c.r.Context(), u.Name); err != nil {
 		return nil, err
 	}
 	return nil, c.forgetRoles(u.Name)

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"math"
 	"math/rand/v2"
@@ -32,7 +31,10 @@ func (c *Cluster) rejoinLost(ctx context.Context) error {
 		case <-time.After(backoff.Jitter(pause)):
 		}
 
-		if err := cmp.Or(c.checkLateTwin(), c.checkReplaced(ctx)); err != nil {
+		if err := c.checkLateTwin(); err != nil {
+			return err
+		}
+		if err := c.checkReplaced(ctx); err != nil {
 			return err
 		}
 

@@ -44,9 +44,10 @@ func newMatcher(f app.LogFilter) (*matcher, error) {
 
 	if f.Grep != "" {
 		tree, err := syntax.Parse(f.Grep, syntax.Perl)
-		if err == nil {
-			m.grep, err = regexp.Compile(f.Grep)
+		if err != nil {
+			return nil, app.Invalid("%v", err)
 		}
+		m.grep, err = regexp.Compile(f.Grep)
 		if err != nil {
 			return nil, app.Invalid("%v", err)
 		}

@@ -64,18 +64,19 @@ func (r *Registry) nameSource(ctx context.Context, name string, dgst digest.Dige
 		Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: ocispec.MediaTypeImageManifest,
 		Config: content, Layers: []ocispec.Descriptor{}, Annotations: map[string]string{ocispec.AnnotationRefName: name},
 	})
-	if err == nil {
-		err = r.driver.PutContent(ctx, digestLink(sourcesRepo, layersDir, dgst), []byte(dgst))
-	}
 	if err != nil {
+		return err
+	}
+	if err := r.driver.PutContent(ctx, digestLink(sourcesRepo, layersDir, dgst), []byte(dgst)); err != nil {
 		return err
 	}
 
 	release, err := r.replicateManifest(ctx, sourcesRepo, data)
 	defer release()
-	if err == nil {
-		_, err = r.storeManifest(ctx, ref{repo: sourcesRepo, tag: name}, data, ocispec.MediaTypeImageManifest)
+	if err != nil {
+		return err
 	}
+	_, err = r.storeManifest(ctx, ref{repo: sourcesRepo, tag: name}, data, ocispec.MediaTypeImageManifest)
 	return err
 }
 

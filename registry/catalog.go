@@ -198,10 +198,10 @@ func (r *Registry) adoptDisk() error {
 	alone := !slices.ContainsFunc(r.otherBrains(), hasVote)
 	err = r.catalog.importDisk(r.driver, onDisk, alone || len(marker) == 0)
 	if len(marker) == 0 {
-		if err == nil {
-			err = r.cfg.Store.Write(table.Batch{kindImported + "/all": []byte("true")})
-		}
 		if err != nil {
+			return fmt.Errorf("record the images in the store: %w", err)
+		}
+		if err := r.cfg.Store.Write(table.Batch{kindImported + "/all": []byte("true")}); err != nil {
 			return fmt.Errorf("record the images in the store: %w", err)
 		}
 	}

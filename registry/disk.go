@@ -103,13 +103,13 @@ func (d *disk) Move(_ context.Context, from, to string) error {
 func (d *disk) moveBlob(file, name string) error {
 	to := d.file(name)
 	info, err := os.Stat(file)
-	if err == nil {
-		err = atomicfile.MkdirAll(filepath.Dir(to), 0o777)
-	}
-	if err == nil {
-		err = os.Rename(file, to)
-	}
 	if err != nil {
+		return err
+	}
+	if err := atomicfile.MkdirAll(filepath.Dir(to), 0o777); err != nil {
+		return err
+	}
+	if err := os.Rename(file, to); err != nil {
 		return err
 	}
 	if dgst, ok := digestOfDir(name); ok {

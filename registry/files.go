@@ -95,9 +95,10 @@ func (r *Registry) linkFiles(ctx context.Context, from, to, dgst string) error {
 	}
 
 	manifests, err := repo.Manifests(ctx)
-	if err == nil {
-		_, err = manifests.Put(ctx, m)
+	if err != nil {
+		return err
 	}
+	_, err = manifests.Put(ctx, m)
 	return err
 }
 

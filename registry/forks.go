@@ -86,9 +86,10 @@ func (r *Registry) Purge(ctx context.Context, project string) error {
 		maps.DeleteFunc(all, func(_ string, t projectTag) bool { return t.Project == project })
 		return nil
 	})
-	if err == nil {
-		err = r.cfg.Upstreams.deleteLoginsWhere(func(l storedLogin) bool { return app.ProjectOf(l.Owner) == project })
+	if err != nil {
+		return err
 	}
+	err = r.cfg.Upstreams.deleteLoginsWhere(func(l storedLogin) bool { return app.ProjectOf(l.Owner) == project })
 	if err != nil {
 		return err
 	}

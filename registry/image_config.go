@@ -37,9 +37,10 @@ func (r *Registry) ImageConfig(ctx context.Context, image, dgst, owner string, a
 
 	data, err := r.imageConfig(ctx, x, dgst, newPuller(ctx, owner, as))
 	var c ImageConfig
-	if err == nil {
-		c, err = parseImageConfig(data)
+	if err != nil {
+		return ImageConfig{}, fmt.Errorf("read the configuration of %s: %w", image, err)
 	}
+	c, err = parseImageConfig(data)
 	if err != nil {
 		return ImageConfig{}, fmt.Errorf("read the configuration of %s: %w", image, err)
 	}

@@ -243,7 +243,8 @@ func (r *Registry) serveList(w http.ResponseWriter, req *http.Request) {
 		list, err = r.list(ctx)
 	}
 	if err == nil { // the other brain deletes what isn't listed
-		err = cmp.Or(r.baseCtx.Err(), r.cfg.Store.Confirm(ctx))
+		unconfirmed := r.cfg.Store.Confirm(ctx)
+		err = cmp.Or(r.baseCtx.Err(), unconfirmed)
 	}
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)

@@ -193,9 +193,10 @@ func (r *Registry) pushManifest(ctx context.Context, to *repoClient, from, dgst,
 	}
 
 	kind, body, err := m.Payload()
-	if err == nil {
-		_, err = to.send(ctx, http.MethodPut, to.baseURL+"/manifests/"+target, kind, bytes.NewReader(body), int64(len(body)))
+	if err != nil {
+		return err
 	}
+	_, err = to.send(ctx, http.MethodPut, to.baseURL+"/manifests/"+target, kind, bytes.NewReader(body), int64(len(body)))
 	return err
 }
 

@@ -23,10 +23,10 @@ func (s *Scheduler) Create(ctx context.Context, a app.App) (app.App, error) {
 	}
 
 	a, c, err := s.newApp(ctx, a)
-	if err == nil {
-		err = s.checkSecrets(&a)
-	}
 	if err != nil {
+		return app.App{}, err
+	}
+	if err := s.checkSecrets(&a); err != nil {
 		return app.App{}, err
 	}
 	if a, err = s.commitApp(a, c); err == nil {

@@ -67,10 +67,10 @@ func (s *Scheduler) dryRunInput(change func() (app.App, app.StoreChange, error))
 	defer s.writeMu.Unlock()
 
 	a, c, err := change()
-	if err == nil {
-		err = s.admit(s.withApp(c, a))
-	}
 	if err != nil {
+		return a, placement.Input{}, err
+	}
+	if err := s.admit(s.withApp(c, a)); err != nil {
 		return a, placement.Input{}, err
 	}
 

@@ -137,61 +137,91 @@ func (s *Scheduler) ReplaceForkApps(ctx context.Context, project string, apps []
 	}
 
 	for _, wanted := range apps {
-		a, c, err := s.newApp(ctx, wanted)
-		a.Stopped = true
-		a.TakeoverSnapshot = "" // it would keep data from before the scrub
-		if err = cmp.Or(err, s.checkSecrets(&a)); err == nil {
-			c.PutRevisions[0].App = a
-			_, err = s.commitApp(a, c)
-		}
-		if err != nil {
+		if err := s.createForkApp(ctx, wanted); err != nil {
 			return fmt.Errorf("create %s: %w", wanted.Name, err)
 		}
 	}
 	return nil
 }
 
+// createForkApp stores a stopped app for ReplaceForkApps.
+func (s *Scheduler) createForkApp(ctx context.Context, wanted app.App) error {
+	a, c, err := s.newApp(ctx, wanted)
+	if err != nil {
+		return err
+	}
+
+	a.Stopped = true
+	a.TakeoverSnapshot = "" // it would keep data from before the scrub
+	if err := s.checkSecrets(&a); err != nil {
+		return err
+	}
+
+	c.PutRevisions[0].App = a
+	_, err = s.commitApp(a, c)
+	return err
+}
+
 // checkForks returns an error if c breaks the rules of package fork. The caller holds s.mu.
-func (s *Scheduler) checkForks(c app.StoreChange) (err error) {
+func (s *Scheduler) checkForks(c app.StoreChange) error {
 	for _, p := range c.PutProjects {
-		err = cmp.Or(err, fork.CheckSettings(s.projects[p.Name], p, s.withDefaultEgress(s.project(p.QuotaOwner()))))
+		if err := fork.CheckSettings(s.projects[p.Name], p, s.withDefaultEgress(s.project(p.QuotaOwner()))); err != nil {
+			return err
+		}
 	}
 	for i := range c.PutApps {
-		err = cmp.Or(err, s.checkForkApp(&c.PutApps[i]))
+		if err := s.checkForkApp(&c.PutApps[i]); err != nil {
+			return err
+		}
 	}
 	for i := range c.PutTasks {
-		err = cmp.Or(err, s.checkForkTask(&c.PutTasks[i]))
+		if err := s.checkForkTask(&c.PutTasks[i]); err != nil {
+			return err
+		}
 	}
 
 	for _, x := range c.PutSchedules {
 		x.Task.App.Name = x.Name
-		err = cmp.Or(err, s.refuseInFork(x.Name, "schedules"), s.checkForkApp(&x.Task.App))
+		if err := s.refuseInFork(x.Name, "schedules"); err != nil {
+			return err
+		}
+		if err := s.checkForkApp(&x.Task.App); err != nil {
+			return err
+		}
 	}
 	for _, d := range c.PutLogDrains {
-		err = cmp.Or(err, s.refuseInFork(d.Name, "log drains"))
+		if err := s.refuseInFork(d.Name, "log drains"); err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
 }
 
 func (s *Scheduler) checkForkTask(t *app.Task) error {
 	if t.CallbackURL != "" {
-		return cmp.Or(s.refuseInFork(t.Name, "callbacks"), s.checkForkApp(&t.App))
+		if err := s.refuseInFork(t.Name, "callbacks"); err != nil {
+			return err
+		}
+		return s.checkForkApp(&t.App)
 	}
 	return s.checkForkApp(&t.App)
 }
 
 func (s *Scheduler) checkForkApp(a *app.App) error {
 	err := fork.Check(s.projects[app.ProjectOf(a.Name)], *a)
-	if len(a.Clients)+len(a.Networks)+len(a.Volumes) == 0 {
+	if err != nil || len(a.Clients)+len(a.Networks)+len(a.Volumes) == 0 {
 		return err
 	}
 
 	for name := range s.projects {
-		if s.projects[name].Fork != nil {
-			err = cmp.Or(err, fork.CheckOutsider(s.projects[name], a))
+		if s.projects[name].Fork == nil {
+			continue
+		}
+		if err := fork.CheckOutsider(s.projects[name], a); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 func (s *Scheduler) refuseInFork(name, what string) error {

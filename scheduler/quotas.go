@@ -20,8 +20,22 @@ import (
 func (s *Scheduler) admit(c app.StoreChange) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return cmp.Or(s.checkProtocol(c), s.checkForks(c), s.records.check(c, s.limitGroup), s.volumes.CheckSettings(c),
-		s.checkQuotas(c), s.checkInstanceLimit(c))
+	if err := s.checkProtocol(c); err != nil {
+		return err
+	}
+	if err := s.checkForks(c); err != nil {
+		return err
+	}
+	if err := s.records.check(c, s.limitGroup); err != nil {
+		return err
+	}
+	if err := s.volumes.CheckSettings(c); err != nil {
+		return err
+	}
+	if err := s.checkQuotas(c); err != nil {
+		return err
+	}
+	return s.checkInstanceLimit(c)
 }
 
 // checkQuotas returns an app.ErrQuota if c needs more than a quota allows. The caller holds s.mu.

@@ -67,17 +67,21 @@ func (s *Scheduler) restored(ctx context.Context, now, want app.App) (a app.App,
 		a.Following = wentBack(now, a).Following
 	}
 
-	if err == nil {
-		a, err = s.withExternalPorts(a, now)
+	if err != nil {
+		return a, c, err
 	}
-	if err == nil {
-		a, err = s.claimNames(ctx, now, a)
+	a, err = s.withExternalPorts(a, now)
+	if err != nil {
+		return a, c, err
 	}
-	if err == nil {
-		a, err = withFollow(ctx, now, a)
+	a, err = s.claimNames(ctx, now, a)
+	if err != nil {
+		return a, c, err
 	}
-	if err == nil {
-		err = s.volumeController.CheckKeepsData(ctx, a)
+	a, err = withFollow(ctx, now, a)
+	if err != nil {
+		return a, c, err
 	}
+	err = s.volumeController.CheckKeepsData(ctx, a)
 	return a, c, err
 }

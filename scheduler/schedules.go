@@ -22,13 +22,13 @@ const (
 // must be valid, except for Cron and TimeZone, which are checked here.
 func (s *Scheduler) CreateSchedule(ctx context.Context, sch app.Schedule) (app.Schedule, error) {
 	c, err := cron.Parse(sch.Cron, sch.TimeZone)
-	if err == nil {
-		err = s.checkTaskNames(ctx, sch.Name, sch.Task.App)
-	}
-	if err == nil {
-		_, err = s.resolveTask(sch.Task) // only to report mistakes now
-	}
 	if err != nil {
+		return app.Schedule{}, err
+	}
+	if err := s.checkTaskNames(ctx, sch.Name, sch.Task.App); err != nil {
+		return app.Schedule{}, err
+	}
+	if _, err := s.resolveTask(sch.Task); err != nil { // only to report mistakes now
 		return app.Schedule{}, err
 	}
 

@@ -82,7 +82,10 @@ func (tx *taskTx) putTask(t app.Task) {
 // admit is Scheduler.admit for a new task, after the changes so far.
 func (tx *taskTx) admit(t app.Task) error {
 	c := app.StoreChange{PutTasks: []app.Task{t}}
-	if err := cmp.Or(tx.s.checkForks(c), tx.s.records.check(c, tx.s.limitGroup)); err != nil {
+	if err := tx.s.checkForks(c); err != nil {
+		return err
+	}
+	if err := tx.s.records.check(c, tx.s.limitGroup); err != nil {
 		return err
 	}
 	if !tx.s.projectOf(t.Name).HasQuota() && len(t.App.Volumes) == 0 {

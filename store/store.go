@@ -101,11 +101,10 @@ func (s *Store) Confirm(ctx context.Context) error {
 	s.backendMu.RLock()
 	defer s.backendMu.RUnlock()
 
-	err := context.Cause(s.term)
-	if err == nil {
-		err = s.backend.Confirm(ctx)
+	if err := context.Cause(s.term); err != nil {
+		return fmt.Errorf("%w: %v", app.ErrNoLeader, err)
 	}
-	if err != nil {
+	if err := s.backend.Confirm(ctx); err != nil {
 		return fmt.Errorf("%w: %v", app.ErrNoLeader, err)
 	}
 	return nil

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -71,7 +70,10 @@ func (s *server) addReceiver(c *gin.Context, r app.AlertReceiver) (app.AlertRece
 	if r.Name != "" && !strings.Contains(r.Name, ".") {
 		r.Name = app.JoinName(r.Name, r.Project)
 	}
-	if err := cmp.Or(checkAlertsOf(who, r.Project), r.Validate()); err != nil {
+	if err := checkAlertsOf(who, r.Project); err != nil {
+		return app.AlertReceiver{}, err
+	}
+	if err := r.Validate(); err != nil {
 		return app.AlertReceiver{}, err
 	}
 	return s.cfg.Alerts.AddReceiver(r)
@@ -112,7 +114,10 @@ func (s *server) addSilence(c *gin.Context, v app.Silence) (app.Silence, error) 
 	who := callerOf(c)
 	v.User = who.Name
 	v.Project = ownProject(who, v.Project)
-	if err := cmp.Or(checkAlertsOf(who, v.Project), v.Validate(time.Now())); err != nil {
+	if err := checkAlertsOf(who, v.Project); err != nil {
+		return app.Silence{}, err
+	}
+	if err := v.Validate(time.Now()); err != nil {
 		return app.Silence{}, err
 	}
 	return s.cfg.Alerts.AddSilence(v)

@@ -63,8 +63,10 @@ func (s *server) authorize(c *gin.Context) {
 		s.respondError(c, api.Errorf(api.ErrForbidden, "cells can't do this: use a user's token"))
 	case token == "":
 		s.respondError(c, app.Unauthorized("missing token: send the header Authorization: Bearer TOKEN"))
+	case err != nil:
+		s.respondError(c, err)
 	default:
-		s.respondError(c, cmp.Or(err, app.Unauthorized("the token is not known here")))
+		s.respondError(c, app.Unauthorized("the token is not known here"))
 	}
 }
 

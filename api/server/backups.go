@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -70,7 +69,10 @@ func (s *server) backUpVolume(c *gin.Context, r api.VolumeBackupRequest) (w work
 }
 
 func (s *server) backUp(_ *gin.Context, r api.BackupRequest) (w work[app.VolumeProgress], err error) {
-	if err := cmp.Or(r.BackupOptions.Validate(), validateBackupSources(r)); err != nil {
+	if err := r.BackupOptions.Validate(); err != nil {
+		return w, err
+	}
+	if err := validateBackupSources(r); err != nil {
 		return w, err
 	}
 	w.Spec = s.describeBackup(r)

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -33,7 +32,10 @@ func (s *server) createBuild(c *gin.Context, r app.BuildRequest) (app.Task, erro
 		return app.Task{}, err
 	}
 	who := callerOf(c)
-	if err := cmp.Or(errors.Join(validateImage(r.Image), validateImage(r.Builder)), checkBuild(who, r, s.cfg.Images.ImageOwners)); err != nil {
+	if err := errors.Join(validateImage(r.Image), validateImage(r.Builder)); err != nil {
+		return app.Task{}, err
+	}
+	if err := checkBuild(who, r, s.cfg.Images.ImageOwners); err != nil {
 		return app.Task{}, err
 	}
 

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 
 	"github.com/gin-gonic/gin"
@@ -32,7 +31,10 @@ func (s *server) listTags(c *gin.Context) ([]app.ImageTag, error) {
 	}
 	project = c.DefaultQuery("project", project)
 	names := c.QueryArray("image")
-	if err := cmp.Or(validateTags(project, names...), checkAccess(who, project)); err != nil {
+	if err := validateTags(project, names...); err != nil {
+		return nil, err
+	}
+	if err := checkAccess(who, project); err != nil {
 		return nil, err
 	}
 	return s.cfg.Tags.Tags(c.Request.Context(), project, names)
@@ -43,11 +45,15 @@ func validateTags(project string, names ...string) error {
 	if len(names) > app.MaxProjectTags {
 		return app.Invalid("too many images: %d (maximum %d)", len(names), app.MaxProjectTags)
 	}
-	err := app.Project{Name: project}.Validate()
-	for _, name := range names {
-		err = cmp.Or(err, validateImage(name))
+	if err := (app.Project{Name: project}).Validate(); err != nil {
+		return err
 	}
-	return err
+	for _, name := range names {
+		if err := validateImage(name); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (s *server) tagImage(c *gin.Context, r api.TagRequest) error {

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"net/http"
 	"slices"
@@ -32,7 +31,10 @@ func (s *server) putLogDrain(c *gin.Context, d app.LogDrain) (api.LogDrainChange
 	d.Name = c.Param("name")
 	d.Restricted = !callerOf(c).IsAdmin()
 	d = d.WithDefaults()
-	if err := cmp.Or(d.Validate(), s.checkLogDrain(c, d.AllProjects)); err != nil {
+	if err := d.Validate(); err != nil {
+		return api.LogDrainChange{}, err
+	}
+	if err := s.checkLogDrain(c, d.AllProjects); err != nil {
 		return api.LogDrainChange{}, err
 	}
 	changed, err := s.cfg.LogDrains.PutLogDrain(c.Request.Context(), d, isDryRun(c))

@@ -120,7 +120,10 @@ func (s *server) checkChange(c *gin.Context, before, after app.App) error {
 	}
 
 	p, err := s.checkDeploy(who, after)
-	return cmp.Or(err, p.CheckPermissions(before, after))
+	if err != nil {
+		return err
+	}
+	return p.CheckPermissions(before, after)
 }
 
 // checkEntry returns an error if an app exists, and the caller may not change the code that the app runs. See
@@ -131,7 +134,10 @@ func (s *server) checkEntry(c *gin.Context, name string) error {
 		return nil
 	}
 	p, err := s.checkDeploy(callerOf(c), st.App)
-	return cmp.Or(err, p.CheckEntry(st.App))
+	if err != nil {
+		return err
+	}
+	return p.CheckEntry(st.App)
 }
 
 // checkSecretUsers is checkEntry for the apps that would get new containers if a secret had this content.
@@ -140,10 +146,15 @@ func (s *server) checkSecretUsers(c *gin.Context, name string, content []byte) e
 		return nil
 	}
 	change, err := s.cfg.Secrets.SetSecret(c.Request.Context(), name, content, true)
-	for _, user := range change.Apps {
-		err = cmp.Or(err, s.checkEntry(c, user))
+	if err != nil {
+		return err
 	}
-	return err
+	for _, user := range change.Apps {
+		if err := s.checkEntry(c, user); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkNewTask is checkChange for a new task, or for the task of a new schedule.

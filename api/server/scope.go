@@ -30,7 +30,10 @@ func (s *server) checkScope(c *gin.Context, op *api.Operation) error {
 	case api.ByVolume:
 		return s.checkVolumes(who, c.Param("id"))
 	case api.ByVolumeGroup:
-		return cmp.Or(s.checkVolumes(who, c.Param("id")), s.checkVolumeGroup(who, c.Param("id")))
+		if err := s.checkVolumes(who, c.Param("id")); err != nil {
+			return err
+		}
+		return s.checkVolumeGroup(who, c.Param("id"))
 	case api.ByDeploy:
 		_, err := s.findDeploy(c)
 		return err
@@ -53,20 +56,28 @@ func (s *server) checkSubjects(c *gin.Context, named api.Subjects) error {
 	auditOf(c).subject = cmp.Or(named.NewName, named.WorksIn, named.Project, strings.Join(slices.Concat(named.Names, named.Volumes), ", "))
 
 	who := callerOf(c)
-	var err error
 	if named.Cluster && !who.IsAdmin() {
-		err = errClusterNeedsAdmin
+		return errClusterNeedsAdmin
 	}
 	if named.NewName != "" {
-		err = cmp.Or(err, checkNewName(who, named.NewName))
+		if err := checkNewName(who, named.NewName); err != nil {
+			return err
+		}
 	}
 	if named.WorksIn != "" {
-		err = cmp.Or(err, checkAccess(who, named.WorksIn))
+		if err := checkAccess(who, named.WorksIn); err != nil {
+			return err
+		}
 	}
 	if named.Project != "" {
-		err = cmp.Or(err, findProject(who, named.Project))
+		if err := findProject(who, named.Project); err != nil {
+			return err
+		}
 	}
-	return cmp.Or(err, s.checkVolumes(who, named.Volumes...), checkNames(who, named.Names...))
+	if err := s.checkVolumes(who, named.Volumes...); err != nil {
+		return err
+	}
+	return checkNames(who, named.Names...)
 }
 
 // visible returns the part of an endpoint's response that the caller may see.

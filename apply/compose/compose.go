@@ -290,7 +290,9 @@ func (l *projectLoader) load(ctx context.Context, details types.ConfigDetails, s
 	silenceLoader()
 	start := time.Now()
 	p, err := loader.LoadWithContext(ctx, details, append(append(l.options(details), more...), l.refuseForeign)...)
-	if err := cmp.Or(l.loaded.refusal, l.loaded.verify(l.reader, start), err); err != nil {
+	refusal := l.loaded.refusal
+	unverified := l.loaded.verify(l.reader, start)
+	if err := cmp.Or(refusal, unverified, err); err != nil {
 		return nil, loaderError(err)
 	}
 	if err := resolveLabels(l.reader, p); err != nil {

@@ -68,9 +68,17 @@ func (l *projectLoader) applyOverride(project *types.Project, o Override) error 
 		s.Labels = s.Labels.Add(name, value)
 	}
 
-	err := cmp.Or(o.setEnvironment(l.reader, &s, project.Environment), o.setPorts(&s), l.addVolumes(project, &s, o))
+	if err := o.setEnvironment(l.reader, &s, project.Environment); err != nil {
+		return err
+	}
+	if err := o.setPorts(&s); err != nil {
+		return err
+	}
+	if err := l.addVolumes(project, &s, o); err != nil {
+		return err
+	}
 	project.Services[o.Service] = s
-	return err
+	return nil
 }
 
 func (o Override) setEnvironment(reader *safefs.Reader, s *types.ServiceConfig, vars types.Mapping) error {

@@ -2,7 +2,6 @@ package manifest
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"path"
@@ -136,7 +135,12 @@ func (l lrp) applyRoutes(a *app.App) (unused []string, err error) {
 	for kind := range l.Routes {
 		switch kind {
 		case "cf-router":
-			err = cmp.Or(CheckHTTPRoutes(l.Routes[kind]), l.addHosts(a))
+			if err := CheckHTTPRoutes(l.Routes[kind]); err != nil {
+				return unused, err
+			}
+			if err := l.addHosts(a); err != nil {
+				return unused, err
+			}
 		case "diego-ssh":
 		case "tcp-router":
 			unused = append(unused, "routes tcp-router: add TCP routes with `ltc update APP --tcp-route EXTERNAL:PORT`")

@@ -20,9 +20,10 @@ func Write(apps []app.App, showEnv bool) ([]byte, error) {
 			out.WriteString("---\n")
 		}
 		b, err := encodeApp(a, showEnv)
-		if err == nil {
-			b, err = yaml.FromJSON(b)
+		if err != nil {
+			return nil, fmt.Errorf("write the app %q: %w", a.Name, err)
 		}
+		b, err = yaml.FromJSON(b)
 		if err != nil {
 			return nil, fmt.Errorf("write the app %q: %w", a.Name, err)
 		}

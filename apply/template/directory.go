@@ -1,7 +1,6 @@
 package template
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -67,7 +66,7 @@ func WriteDirectory(dir string, files map[string]string) (err error) {
 		}
 		created = append(created, name)
 		_, err = f.WriteString(content)
-		if err := cmp.Or(err, f.Close()); err != nil {
+		if err := errors.Join(err, f.Close()); err != nil {
 			return err
 		}
 	}

@@ -86,7 +86,7 @@ func encodeDocument(root *yaml.Node) (string, error) {
 	var text strings.Builder
 	encoder := yaml.NewEncoder(&text)
 	encoder.SetIndent(2)
-	err := cmp.Or(encoder.Encode(root), encoder.Close())
+	err := errors.Join(encoder.Encode(root), encoder.Close())
 	return text.String(), err
 }
 

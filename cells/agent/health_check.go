@@ -38,13 +38,14 @@ func (in *instance) finishStarting(ctx context.Context, s *lifecycle.State) erro
 	err := failedCheck(health.Watch(ctx, in.target(s), health.Startup(a), func(v health.Verdict) {
 		in.send(lifecycle.Noted{Reason: v.Reason, Cause: v.Cause})
 	}))
-	if err == nil {
-		err = in.awaitBaseline(ctx, s)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		in.send(lifecycle.Started{})
+	if err := in.awaitBaseline(ctx, s); err != nil {
+		return err
 	}
-	return err
+	in.send(lifecycle.Started{})
+	return nil
 }
 
 func (in *instance) watchLiveness(ctx context.Context, s *lifecycle.State) error {

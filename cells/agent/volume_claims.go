@@ -308,10 +308,10 @@ func (in *instance) keepImageVolumes(ctx context.Context, guid string) error {
 		}
 
 		dir, err := in.agent.cfg.Volumes.Open(as.Volumes[i].ID, v.Key(as.App.Name, as.Index), false)
-		if err == nil {
-			err = in.agent.cfg.Runtime.KeepVolume(ctx, guid, v.Path, dir)
-		}
 		if err != nil {
+			return err
+		}
+		if err := in.agent.cfg.Runtime.KeepVolume(ctx, guid, v.Path, dir); err != nil {
 			return err
 		}
 	}

@@ -2,7 +2,6 @@ package backup
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -144,7 +143,10 @@ func (j *job) publish(ctx context.Context, d draft) error {
 	answer := &statusRecorder{header: http.Header{}, status: http.StatusOK}
 	j.repo.Handler.ServeHTTP(answer, req)
 	if answer.status != http.StatusOK {
-		return cmp.Or(context.Cause(ctx), fmt.Errorf("the brain didn't accept the snapshot (%s): try again", http.StatusText(answer.status)))
+		if err := context.Cause(ctx); err != nil {
+			return err
+		}
+		return fmt.Errorf("the brain didn't accept the snapshot (%s): try again", http.StatusText(answer.status))
 	}
 	return nil
 }

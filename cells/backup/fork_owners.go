@@ -25,7 +25,10 @@ func adaptToFork(ctx context.Context, dir string, s sessions.BackupSource, file 
 		err := volume.Walk(func(e safefs.Entry) error {
 			switch st := e.Sys().(*syscall.Stat_t); {
 			case file == "" && !s.Fork.Wants(e.Path):
-				return cmp.Or(e.Dir.RemoveAll(e.Name()), skip(e))
+				if err := e.Dir.RemoveAll(e.Name()); err != nil {
+					return err
+				}
+				return skip(e)
 			case linked[st.Ino]:
 				return nil
 			case st.Nlink > 1 && !e.IsDir():
@@ -33,10 +36,10 @@ func adaptToFork(ctx context.Context, dir string, s sessions.BackupSource, file 
 			}
 			return cmp.Or(giveToContainer(e.Dir, e.Name(), e, s.Directory), context.Cause(ctx))
 		})
-		if err == nil {
-			err = recordOwner(volume, s.Directory.Grant)
-		}
 		if err != nil {
+			return err
+		}
+		if err := recordOwner(volume, s.Directory.Grant); err != nil {
 			return err
 		}
 

@@ -61,7 +61,10 @@ func (w *Worker) Restore(ctx context.Context, session sessions.Conn, t app.Volum
 // scratch is a trusted path for temporary files, which Unpack deletes. The error is diskspace.ErrFull if the backup doesn't fit.
 func Unpack(ctx context.Context, repo restic.Repository, b app.VolumeBackup, scratch string, to *safefs.Dir) (err error) {
 	j := &job{Worker: &Worker{}, order: sessions.BackupOrder{Snapshot: b.Snapshot}, repo: repo}
-	if err := cmp.Or(safefs.RemoveAll(scratch), j.cfg.Disk.Need(ctx, to.Path("."), b.Bytes)); err != nil {
+	if err := safefs.RemoveAll(scratch); err != nil {
+		return err
+	}
+	if err := j.cfg.Disk.Need(ctx, to.Path("."), b.Bytes); err != nil {
 		return err
 	}
 	if j.dir, err = safefs.Make(scratch, 0o700); err != nil {
@@ -251,13 +254,13 @@ func (j *job) restoreSparse(ctx context.Context, volume *safefs.Dir, s sparseFil
 // keepTimes creates a file without changing the time of its directory.
 func keepTimes(d *safefs.Dir, name string, create func() error) error {
 	info, err := d.Stat(path.Dir(name))
-	if err == nil {
-		err = create()
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		err = d.Chtimes(path.Dir(name), time.Time{}, info.ModTime())
+	if err := create(); err != nil {
+		return err
 	}
-	return err
+	return d.Chtimes(path.Dir(name), time.Time{}, info.ModTime())
 }
 
 // A sparseWriter writes to an empty file, and leaves holes for blocks of zeros. The caller sets the file's size.

@@ -102,7 +102,10 @@ func (c *capture) saveSource(ctx context.Context, s *source, n notes, u upload) 
 	if n.Files.Digest != "" || len(n.Sparse) > 0 {
 		data, err := json.Marshal(n)
 		name := "notes-" + app.NewGUID()
-		if err := cmp.Or(err, c.dir.WriteFile(name, bytes.NewReader(data))); err != nil {
+		if err != nil {
+			return err
+		}
+		if err := c.dir.WriteFile(name, bytes.NewReader(data)); err != nil {
 			return err
 		}
 		u.args = append(u.args, notesPath)

@@ -138,10 +138,10 @@ func (w *Worker) runJob(ctx context.Context, session sessions.Conn, o sessions.B
 	dir := filepath.Join(w.cfg.Dir, workDir, app.NewGUID())
 	defer w.remove(dir)
 	j.dir, err = safefs.Make(dir, 0o700)
-	if err == nil {
-		err = errors.Join(do(ctx, j), j.dir.Close())
-	}
 	if err != nil {
+		return fmt.Errorf("cell %s: %w", w.cfg.Cell, err)
+	}
+	if err := errors.Join(do(ctx, j), j.dir.Close()); err != nil {
 		return fmt.Errorf("cell %s: %w", w.cfg.Cell, err)
 	}
 	return nil

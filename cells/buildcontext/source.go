@@ -63,10 +63,10 @@ const maxOrder = 16 << 20
 func unpack(conn io.Reader, dir string, o Owner) (order app.BuilderConfig, err error) {
 	r := bufio.NewReaderSize(conn, 64<<10)
 	line, err := io.ReadAll(&lineReader{r: r, left: maxOrder})
-	if err == nil {
-		err = json.Unmarshal(line, &order)
-	}
 	if err != nil {
+		return order, fmt.Errorf("read the build order: %w", err)
+	}
+	if err := json.Unmarshal(line, &order); err != nil {
 		return order, fmt.Errorf("read the build order: %w", err)
 	}
 

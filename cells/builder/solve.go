@@ -295,9 +295,10 @@ func addContexts(dirs filesync.StaticDirSource, source string, b app.Build) erro
 		if number, local := strings.CutPrefix(from, "local:"); local && dirs[number] == nil {
 			dir := "/context-" + number
 			err := os.Rename(filepath.Join(source, app.BuildContextPrefix+number), dir)
-			if err == nil {
-				dirs[number], err = fsutil.NewFS(dir)
+			if err != nil {
+				return fmt.Errorf("read an additional context: %w", err)
 			}
+			dirs[number], err = fsutil.NewFS(dir)
 			if err != nil {
 				return fmt.Errorf("read an additional context: %w", err)
 			}

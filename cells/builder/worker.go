@@ -84,9 +84,10 @@ func openStore(ctx context.Context, dir, runc string, hosts docker.RegistryHosts
 	}
 
 	cache, err := cachemeta.NewStore(filepath.Join(root, "cache.db"))
-	if err == nil {
-		err = cache.DB().View(func(tx *bbolt.Tx) error { tx.DB().NoSync = true; return nil })
+	if err != nil {
+		return nil, fmt.Errorf("open the metadata of the build cache: %w", err)
 	}
+	err = cache.DB().View(func(tx *bbolt.Tx) error { tx.DB().NoSync = true; return nil })
 	if err != nil {
 		return nil, fmt.Errorf("open the metadata of the build cache: %w", err)
 	}

@@ -85,10 +85,10 @@ func (r *Runtime) prepareBuild(s cells.Spec, spec *specs.Spec, base uint32) erro
 	}
 
 	dir, err := safefs.Make(cache, 0o700)
-	if err == nil {
-		err = errors.Join(dir.Lchown(".", int(base), int(base)), dir.Close())
-	}
 	if err != nil {
+		return fmt.Errorf("create the directory of the build cache: %w", err)
+	}
+	if err := errors.Join(dir.Lchown(".", int(base), int(base)), dir.Close()); err != nil {
 		return fmt.Errorf("create the directory of the build cache: %w", err)
 	}
 

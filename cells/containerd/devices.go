@@ -117,10 +117,10 @@ func (r *Runtime) addDevices(ctx context.Context, spec *specs.Spec, s cells.Spec
 
 	if len(names) > 0 {
 		files, err := readDeviceFiles()
-		if err == nil {
-			_, err = files.InjectDevices(spec, names...)
-		}
 		if err != nil {
+			return nil, fmt.Errorf("add the devices %s: %w", strings.Join(names, ", "), err)
+		}
+		if _, err := files.InjectDevices(spec, names...); err != nil {
 			return nil, fmt.Errorf("add the devices %s: %w", strings.Join(names, ", "), err)
 		}
 	}
@@ -225,10 +225,14 @@ func (r *Runtime) mountDevices(spec *specs.Spec, guid string, base uint32) error
 
 		node := fmt.Sprint(i)
 		err := dir.Mknod(node, kind, unix.Mkdev(uint32(d.Major), uint32(d.Minor)))
-		err = cmp.Or(err, dir.Lchown(node, hostID(base, uid), hostID(base, gid)))
-		err = cmp.Or(err, dir.Chmod(node, mode))
 		if err != nil {
 			return fmt.Errorf("create the device node %s: %w", d.Path, err)
+		}
+		if err := dir.Lchown(node, hostID(base, uid), hostID(base, gid)); err != nil {
+			return fmt.Errorf("set the owner of the device node %s: %w", d.Path, err)
+		}
+		if err := dir.Chmod(node, mode); err != nil {
+			return fmt.Errorf("set the mode of the device node %s: %w", d.Path, err)
 		}
 
 		spec.Mounts = append(spec.Mounts, specs.Mount{

@@ -164,10 +164,10 @@ func (r *Runtime) killLeftoverExec(ctx context.Context, guid, id string) error {
 	if errdefs.IsNotFound(err) {
 		return nil
 	}
-	if err == nil {
-		err = r.thaw(ctx, guid) // or it couldn't end
-	}
 	if err != nil {
+		return err
+	}
+	if err := r.thaw(ctx, guid); err != nil { // or it couldn't end
 		return err
 	}
 	return (&execProcess{runtime: r, guid: guid, task: p}).killAndDelete(ctx)

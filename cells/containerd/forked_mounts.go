@@ -38,9 +38,10 @@ func grantedOwner(m cells.Mount) (uid, gid uint32) {
 
 		value := make([]byte, 32)
 		n, err := unix.Fgetxattr(int(f.Fd()), cells.GrantedOwnerAttribute, value)
-		if err == nil {
-			_, err = fmt.Sscanf(string(value[:n]), "%d:%d", &uid, &gid)
+		if err != nil {
+			return err
 		}
+		_, err = fmt.Sscanf(string(value[:n]), "%d:%d", &uid, &gid)
 		return err
 	})
 	if err != nil || max(uid, gid) >= highIDs {

@@ -1,7 +1,6 @@
 package containerd
 
 import (
-	"cmp"
 	"errors"
 	"io/fs"
 	"os"
@@ -92,7 +91,7 @@ func (r *Runtime) cloneMapped(source *os.File, users, groups []specs.LinuxIDMapp
 	if err = unix.MountSetattr(tree, "", all, &attr); err != nil {
 		err = unix.MountSetattr(tree, "", unix.AT_EMPTY_PATH, &attr) // another file system may be mounted in it
 	}
-	if err = cmp.Or(err, unix.MountSetattr(tree, "", all, &unix.MountAttr{Propagation: unix.MS_PRIVATE})); err != nil {
+	if err := errors.Join(err, unix.MountSetattr(tree, "", all, &unix.MountAttr{Propagation: unix.MS_PRIVATE})); err != nil {
 		unix.Close(tree)
 		return 0, os.NewSyscallError("mount_setattr", err)
 	}

@@ -111,15 +111,16 @@ func (r *Runtime) ownFile(s cells.Spec, name string, create func() error) (strin
 	}
 
 	err := create()
-	if err == nil {
-		err = syncTree(made)
+	if err != nil {
+		return kept, err
 	}
-	if err == nil {
-		err = os.Rename(made, kept)
+	if err := syncTree(made); err != nil {
+		return kept, err
 	}
-	if err == nil {
-		err = atomicfile.SyncDir(filepath.Dir(kept))
+	if err := os.Rename(made, kept); err != nil {
+		return kept, err
 	}
+	err = atomicfile.SyncDir(filepath.Dir(kept))
 	return kept, err
 }
 
@@ -156,11 +157,10 @@ func (r *Runtime) RemoveKept(ctx context.Context, id string) error {
 	}
 
 	ctx = r.context(ctx)
-	err := r.deleteSnapshot(ctx, keptPrefix+id)
-	if err == nil {
-		err = safefs.RemoveAll(r.keptDir(id)) // last: as long as it's listed, the removal is retried
+	if err := r.deleteSnapshot(ctx, keptPrefix+id); err != nil {
+		return fmt.Errorf("remove the files of container %s: %w", id, err)
 	}
-	if err != nil {
+	if err := safefs.RemoveAll(r.keptDir(id)); err != nil { // last: as long as it's listed, the removal is retried
 		return fmt.Errorf("remove the files of container %s: %w", id, err)
 	}
 

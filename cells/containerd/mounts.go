@@ -100,10 +100,11 @@ func attachSubpath(m cells.Mount, target string) error {
 	var source *os.File
 	err := safefs.In(m.Dir, func(dir *safefs.Dir) error {
 		top, err := dir.File()
-		if err == nil {
-			defer top.Close()
-			source, err = safefs.Handle(top, m.Subpath, safefs.Beneath)
+		if err != nil {
+			return err
 		}
+		defer top.Close()
+		source, err = safefs.Handle(top, m.Subpath, safefs.Beneath)
 		return err
 	})
 	switch {

@@ -54,10 +54,10 @@ func (r *Runtime) resetIfDamaged(ctx context.Context) error {
 		}
 	}
 
-	if err == nil {
-		err = errors.Join(atomicfile.SyncDir(r.cfg.Root), os.Remove(main))
-	}
 	if err != nil {
+		return fmt.Errorf("%w, and can't be replaced: %w", damage, err)
+	}
+	if err := errors.Join(atomicfile.SyncDir(r.cfg.Root), os.Remove(main)); err != nil {
 		return fmt.Errorf("%w, and can't be replaced: %w", damage, err)
 	}
 	return nil

@@ -19,9 +19,10 @@ import (
 func (r *Runtime) Remove(ctx context.Context, guid string) error {
 	ctx = r.context(ctx)
 	err := r.thaw(ctx, guid)
-	if err == nil {
-		err = r.deleteTask(ctx, guid)
+	if err != nil {
+		return fmt.Errorf("remove container %s: %w", guid, err)
 	}
+	err = r.deleteTask(ctx, guid)
 	if err != nil {
 		// Keep everything that the process may still be using.
 		return fmt.Errorf("remove container %s: %w", guid, err)

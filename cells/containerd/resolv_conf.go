@@ -55,10 +55,10 @@ func (c resolversCopy) text(h hostResolvers) string {
 
 func (c resolversCopy) save(dir *safefs.Dir) error {
 	text, err := json.Marshal(c)
-	if err == nil {
-		err = dir.RemoveAll(resolversFile)
-	}
 	if err != nil {
+		return err
+	}
+	if err := dir.RemoveAll(resolversFile); err != nil {
 		return err
 	}
 	return dir.WriteFile(resolversFile, bytes.NewReader(text))

@@ -105,7 +105,8 @@ func (r *Runtime) Start(ctx context.Context, s cells.Spec) (err error) {
 	})
 
 	spec, rootfs, err := r.createContainer(ctx, s, img, u, base, users)
-	if err := cmp.Or(err, mapping.Wait()); err != nil {
+	mappingErr := mapping.Wait()
+	if err := cmp.Or(err, mappingErr); err != nil {
 		return err
 	}
 	defer func() { *spec = specs.Spec{} }() // containerd keeps the context with it for as long as the task exists

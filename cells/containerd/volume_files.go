@@ -203,10 +203,10 @@ func writeFiles(open func() (io.ReadCloser, error), volume *safefs.Dir, wanted m
 		staged = append(staged, name)
 		return nil
 	})
-	if err == nil {
-		err = safefs.SyncFS(volume.Path("."))
-	}
 	if err != nil {
+		return err
+	}
+	if err := safefs.SyncFS(volume.Path(".")); err != nil {
 		return err
 	}
 
@@ -354,10 +354,10 @@ func makeDirs(volume *safefs.Dir, dir string) error {
 	}
 
 	around, err := volume.Stat(parent)
-	if err == nil {
-		err = volume.Mkdir(dir, 0o755)
-	}
 	if err != nil {
+		return err
+	}
+	if err := volume.Mkdir(dir, 0o755); err != nil {
 		return err
 	}
 

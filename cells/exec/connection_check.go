@@ -34,12 +34,13 @@ func (s *Server) checkConnections(ctx context.Context, link sessions.Conn) error
 		}
 
 		result, err := json.Marshal(try(others))
-		if err == nil {
-			err = link.Send(sessions.ChanStdout, result)
+		if err != nil {
+			return err
 		}
-		if err == nil {
-			_ = waitUntilBroken(link) // other cells may still be trying
+		if err := link.Send(sessions.ChanStdout, result); err != nil {
+			return err
 		}
-		return err
+		_ = waitUntilBroken(link) // other cells may still be trying
+		return nil
 	})
 }

@@ -71,9 +71,10 @@ func runBuildpacks(ctx context.Context) (out app.BuildResult, err error) {
 	}
 
 	args, err := creatorArgs(order.Build)
-	if err == nil {
-		err = writeLifecycleFiles(order.Build, owner)
+	if err != nil {
+		return out, err
 	}
+	err = writeLifecycleFiles(order.Build, owner)
 	if err != nil {
 		return out, err
 	}
@@ -177,10 +178,10 @@ func writeLifecycleFiles(b app.Build, o buildcontext.Owner) error {
 
 	if len(b.Buildpacks) > 0 {
 		text, err := orderFile("/cnb/buildpacks", b.Buildpacks)
-		if err == nil {
-			err = os.WriteFile("/layers/order.toml", []byte(text), 0o644)
-		}
 		if err != nil {
+			return err
+		}
+		if err := os.WriteFile("/layers/order.toml", []byte(text), 0o644); err != nil {
 			return err
 		}
 	}

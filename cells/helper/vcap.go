@@ -51,11 +51,10 @@ func prepareVCAP(order *app.BuilderConfig, owner buildcontext.Owner) (*vcapBuild
 
 	maps.Copy(env, order.Args)
 	order.Args = env
-	err := moveAndLink(workspace, vcap.VCAPAppDir)
-	if err == nil {
-		err = errors.Join(os.Chown(vcap.VCAPAppDir, owner.UID, owner.GID), os.Chdir(vcap.VCAPAppDir))
+	if err := moveAndLink(workspace, vcap.VCAPAppDir); err != nil {
+		return nil, fmt.Errorf("move the source to %s: %w", vcap.VCAPAppDir, err)
 	}
-	if err != nil {
+	if err := errors.Join(os.Chown(vcap.VCAPAppDir, owner.UID, owner.GID), os.Chdir(vcap.VCAPAppDir)); err != nil {
 		return nil, fmt.Errorf("move the source to %s: %w", vcap.VCAPAppDir, err)
 	}
 
@@ -145,9 +144,10 @@ func vcapImage(img v1.Image, owner buildcontext.Owner, metadata []byte, hasWeb b
 
 	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(files)), nil }
 	layer, err := tarball.LayerFromOpener(open, tarball.WithMediaType(layerType))
-	if err == nil {
-		img, err = mutate.AppendLayers(img, layer)
+	if err != nil {
+		return nil, err
 	}
+	img, err = mutate.AppendLayers(img, layer)
 	if err != nil {
 		return nil, err
 	}

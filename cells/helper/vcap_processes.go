@@ -64,7 +64,10 @@ func (p cnbProcess) text() string {
 func adaptProcesses(metadata []byte, web string, hasProfile bool) ([]byte, map[string]string, error) {
 	var all map[string]any
 	var known struct{ Processes []cnbProcess }
-	if err := cmp.Or(toml.Unmarshal(metadata, &all), toml.Unmarshal(metadata, &known)); err != nil {
+	if err := toml.Unmarshal(metadata, &all); err != nil {
+		return nil, nil, err
+	}
+	if err := toml.Unmarshal(metadata, &known); err != nil {
 		return nil, nil, err
 	}
 

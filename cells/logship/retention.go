@@ -110,7 +110,8 @@ func trimDelivered(dir string, delivered uint64) error {
 	}
 
 	for _, s := range segs[:n] {
-		err = cmp.Or(err, diskspace.Remove(segmentPath(dir, s.first)))
+		failure := diskspace.Remove(segmentPath(dir, s.first))
+		err = cmp.Or(err, failure)
 	}
 	return err
 }

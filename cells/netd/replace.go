@@ -52,10 +52,10 @@ func inheritedFiles() (map[string]*os.File, error) {
 	for _, s := range strings.Fields(os.Getenv(control.FilesEnv)) {
 		name, number, _ := strings.Cut(s, "=")
 		fd, err := strconv.Atoi(number)
-		if err == nil {
-			err = unix.SetNonblock(fd, true)
-		}
 		if err != nil {
+			return nil, fmt.Errorf("inherited file %q: %w", s, err)
+		}
+		if err := unix.SetNonblock(fd, true); err != nil {
 			return nil, fmt.Errorf("inherited file %q: %w", s, err)
 		}
 

@@ -195,14 +195,14 @@ func (t *tunnel) stopKeepalives(peers []wgtypes.Peer) error {
 func (t *tunnel) setRoutes() error {
 	self := t.config.Subnet.Masked().Addr().Next()
 	err := netlink.AddrReplace(t.link, &netlink.Addr{IPNet: toIPNet(netip.PrefixFrom(self, 32))})
-	if err == nil {
-		err = netlink.LinkSetUp(t.link)
-	}
-	if err == nil {
-		// Without the tunnel, packets would leave by the default route, unencrypted.
-		err = netlink.RouteReplace(t.unreachable())
-	}
 	if err != nil {
+		return err
+	}
+	if err := netlink.LinkSetUp(t.link); err != nil {
+		return err
+	}
+	// Without the tunnel, packets would leave by the default route, unencrypted.
+	if err := netlink.RouteReplace(t.unreachable()); err != nil {
 		return err
 	}
 

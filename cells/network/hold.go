@@ -139,10 +139,10 @@ func (n *Network) moveHeldLink(l cells.Attachment, from *os.File, pid int) error
 	defer after.Close()
 
 	eth0, err := before.LinkByName("eth0")
-	if err == nil {
-		err = before.LinkSetNsFd(eth0, int(to.Fd()))
-	}
 	if err != nil {
+		return fmt.Errorf("move eth0 to the new container: %w", err)
+	}
+	if err := before.LinkSetNsFd(eth0, int(to.Fd())); err != nil {
 		return fmt.Errorf("move eth0 to the new container: %w", err)
 	}
 
@@ -154,10 +154,10 @@ func (n *Network) moveHeldLink(l cells.Attachment, from *os.File, pid int) error
 	// The host has forgotten the neighbor entry, and may have sent an ARP request while the link was down. The next
 	// request would only come after a second.
 	link, err := n.links.LinkByName(n.linkName(l.IP))
-	if err == nil {
-		err = n.waitUntilUp(link)
-	}
 	if err != nil {
+		return err
+	}
+	if err := n.waitUntilUp(link); err != nil {
 		return err
 	}
 

@@ -314,10 +314,11 @@ func (l *link) confirm(ctx context.Context, h head, currentAt time.Time, p purpo
 		l.g.prune()
 	}
 	members, err := l.g.members()
-	if err == nil {
-		members = slices.DeleteFunc(members, func(m member) bool { return !slices.Contains(h.ids, m.ID) })
-		_, err = l.offer(ctx, members, h.name, currentAt)
+	if err != nil {
+		return err
 	}
+	members = slices.DeleteFunc(members, func(m member) bool { return !slices.Contains(h.ids, m.ID) })
+	_, err = l.offer(ctx, members, h.name, currentAt)
 	return err
 }
 

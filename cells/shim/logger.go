@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -65,7 +64,7 @@ func openLogger(guid, uri string) (*logger, error) {
 	}
 
 	l := &logger{log: w, notifier: dropNotifier{w: w}}
-	if err := cmp.Or(l.stdout.open(), l.stderr.open()); err != nil {
+	if err := errors.Join(l.stdout.open(), l.stderr.open()); err != nil {
 		return nil, errors.Join(fmt.Errorf("create a pipe for the output: %w", err), l.close())
 	}
 	if socket := u.Query().Get("attach"); socket != "" {

@@ -3,6 +3,7 @@ package volumes
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -135,7 +136,9 @@ func writeProbe(path string) error {
 		return err
 	}
 	_, err = f.Write(make([]byte, 4096))
-	return cmp.Or(err, f.Sync(), f.Close(), os.Remove(path))
+	syncErr := f.Sync()
+	cleanupErr := errors.Join(f.Close(), os.Remove(path))
+	return cmp.Or(err, syncErr, cleanupErr)
 }
 
 // readDeviceCounts returns zero for file systems that have no single block device, such as btrfs and ZFS.

@@ -281,7 +281,10 @@ func removeSnapshotDir(dir string) error {
 	if err := safefs.RemoveAll(dir); err == nil {
 		return nil
 	}
-	return cmp.Or(err, fmt.Errorf("can't delete %s", dir))
+	if err != nil {
+		return err
+	}
+	return fmt.Errorf("can't delete %s", dir)
 }
 
 // imageSize returns the size of every image: as much as the disk can hold. Only what is written takes room.

@@ -173,7 +173,7 @@ func (p *pass) recover(ctx context.Context, g goal) error {
 	unlock()
 
 	if len(forks) > 0 { // at once, because a move also has to mount the image again; Ready keeps them from starting
-		err = cmp.Or(err, p.whileStopped(ctx, forks, true, func() error { return nil }))
+		err = errors.Join(err, p.whileStopped(ctx, forks, true, func() error { return nil }))
 	}
 	if !failed || v.diskIsFull() {
 		return err

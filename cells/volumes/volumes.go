@@ -342,10 +342,10 @@ func (v *Volumes) Remove(id string) error {
 	if im := v.lookup(id); im != nil && err == nil {
 		err = v.removeImage(im)
 	}
-	if err == nil {
-		err = v.removePlain(id)
-	}
 	if err != nil {
+		return fmt.Errorf("delete volume %s: %w", id, err)
+	}
+	if err := v.removePlain(id); err != nil {
 		return fmt.Errorf("delete volume %s: %w", id, err)
 	}
 	return nil

@@ -78,7 +78,10 @@ settings; those that you leave out are kept. 'repository' shows the state, and s
 	a.out = cmdutil.FormatFlag(cmd)
 
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := cmp.Or(git.check(cmd), a.wait.Check(cmd)); err != nil {
+		if err := git.check(cmd); err != nil {
+			return err
+		}
+		if err := a.wait.Check(cmd); err != nil {
 			return err
 		}
 		if cmd.Flags().Changed("git") && a.rehearse != nil {

@@ -210,8 +210,9 @@ func (c *composeCmd) open(ctx context.Context, services ...string) (apply.Compos
 	}
 	b, err := c.files.client()
 	e := newEngine(c.st, b, cmdutil.WaitFlags{Timeout: cmdutil.DefaultTimeout})
-	if err == nil {
-		err = e.CheckComposeTarget(ctx, p)
+	if err != nil {
+		return p, e, err
 	}
+	err = e.CheckComposeTarget(ctx, p)
 	return p, e, err
 }

@@ -80,9 +80,10 @@ Lattice would refuse; 'compose up --dry-run' does.`,
 			return c.printVariables(config.Variables(), *format)
 		case *pin || *lock:
 			p, e, err := c.open(cmd.Context())
-			if err == nil {
-				err = config.PinImages(*lock, func(image string) (string, error) { return e.ResolveImage(cmd.Context(), p.Name, image) })
+			if err != nil {
+				return err
 			}
+			err = config.PinImages(*lock, func(image string) (string, error) { return e.ResolveImage(cmd.Context(), p.Name, image) })
 			if err != nil {
 				return err
 			}

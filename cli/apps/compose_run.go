@@ -105,7 +105,10 @@ func (r *composeRun) run(cmd *cobra.Command, args []string) (err error) {
 func (r *composeRun) completeOverride(cmd *cobra.Command, args []string) (err error) {
 	o := &r.override
 	fl := cmd.Flags()
-	if err := cmp.Or(cmdutil.MutuallyExclusive(cmd, "service-ports", "publish"), cmdutil.MutuallyExclusive(cmd, "tty", "no-tty")); err != nil {
+	if err := cmdutil.MutuallyExclusive(cmd, "service-ports", "publish"); err != nil {
+		return err
+	}
+	if err := cmdutil.MutuallyExclusive(cmd, "tty", "no-tty"); err != nil {
 		return err
 	}
 	if tty := fl.Lookup("tty"); tty.Changed { // here, unlike for exec, it insists

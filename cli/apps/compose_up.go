@@ -346,7 +346,10 @@ func (c *composeCmd) wait() *cobra.Command {
 			err = e.Down(cmd.Context(), apply.ComposeProject{Name: p.Name}, apply.DownOptions{Orphans: true})
 		}
 		if code != 0 {
-			return cmp.Or(err, error(RemoteExitCode(code)))
+			if err != nil {
+				return err
+			}
+			return RemoteExitCode(code)
 		}
 		return err
 	}

@@ -1,7 +1,6 @@
 package apps
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -59,10 +58,31 @@ directory, or -f with an app file. See also 'deploy' and 'apply'.`,
 	out := cmdutil.FormatFlag(cmd)
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := cmp.Or(f.Conflict(cmd), w.Check(cmd), login.Check(cmd), cmdutil.MutuallyExclusive(cmd, "global", "instances"),
-			cmdutil.MutuallyExclusive(cmd, "image-file", "registry-username"), cmdutil.MutuallyExclusive(cmd, "image-file", "dry-run"),
-			cmdutil.MutuallyExclusive(cmd, "build", "image-file"), cmdutil.MutuallyExclusive(cmd, "build", "registry-username"),
-			cmdutil.MutuallyExclusive(cmd, "build", "dry-run")); err != nil {
+		if err := f.Conflict(cmd); err != nil {
+			return err
+		}
+		if err := w.Check(cmd); err != nil {
+			return err
+		}
+		if err := login.Check(cmd); err != nil {
+			return err
+		}
+		if err := cmdutil.MutuallyExclusive(cmd, "global", "instances"); err != nil {
+			return err
+		}
+		if err := cmdutil.MutuallyExclusive(cmd, "image-file", "registry-username"); err != nil {
+			return err
+		}
+		if err := cmdutil.MutuallyExclusive(cmd, "image-file", "dry-run"); err != nil {
+			return err
+		}
+		if err := cmdutil.MutuallyExclusive(cmd, "build", "image-file"); err != nil {
+			return err
+		}
+		if err := cmdutil.MutuallyExclusive(cmd, "build", "registry-username"); err != nil {
+			return err
+		}
+		if err := cmdutil.MutuallyExclusive(cmd, "build", "dry-run"); err != nil {
 			return err
 		}
 		if builder != "" && buildDir == "" {

@@ -102,9 +102,10 @@ func newEnvImport(st *cmdutil.Streams) *cobra.Command {
 		}
 
 		content, err := io.ReadAll(io.LimitReader(st.In, app.MaxSourceBytes))
-		if err == nil {
-			c.Set, err = compose.ParseEnvFile("standard input", content, os.LookupEnv)
+		if err != nil {
+			return c, err
 		}
+		c.Set, err = compose.ParseEnvFile("standard input", content, os.LookupEnv)
 		return c, err
 	})
 }

@@ -73,7 +73,10 @@ func forkSettings(ctx context.Context, c *client.Client, project string) (app.Fo
 	if i := slices.IndexFunc(all, func(p app.Project) bool { return p.Name == project }); i >= 0 {
 		return all[i].Forks, nil
 	}
-	return app.ForkSettings{}, cmp.Or(err, fmt.Errorf("project %q %w", project, app.ErrNotFound))
+	if err != nil {
+		return app.ForkSettings{}, err
+	}
+	return app.ForkSettings{}, fmt.Errorf("project %q %w", project, app.ErrNotFound)
 }
 
 func printForkSettings(st *cmdutil.Streams, s app.ForkSettings, out cmdutil.Format) error {

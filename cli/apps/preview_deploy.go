@@ -96,9 +96,10 @@ func (d *previewDeployCmd) deploy(ctx context.Context, project string, tree *app
 	} else {
 		release, err = d.brain.UploadDeploy(ctx, d.request, func(w io.Writer) error { return tar.NewWriter(w).Close() })
 	}
-	if err == nil {
-		_, err = d.follow(ctx, release)
+	if err != nil {
+		return err
 	}
+	_, err = d.follow(ctx, release)
 	return err
 }
 

@@ -37,10 +37,10 @@ address of the remote. To deploy each new commit of a branch, use '` + st.Progra
 		Args:    cmdutil.RangeArgs(1, 1, "RELEASE"),
 		RunE: cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			id, err := findRelease(ctx, st, c, args)
-			if err == nil {
-				err = c.CancelDeploy(ctx, id)
-			}
 			if err != nil {
+				return fmt.Errorf("cancel the release: %w", err)
+			}
+			if err := c.CancelDeploy(ctx, id); err != nil {
 				return fmt.Errorf("cancel the release: %w", err)
 			}
 			st.Success(id, "The release is being cancelled.")

@@ -141,7 +141,10 @@ func findService(ctx context.Context, c *client.Client, name string) (app.Servic
 	if i := slices.IndexFunc(all, func(s app.Service) bool { return s.Name == name }); i >= 0 {
 		return all[i], nil
 	}
-	return app.Service{}, cmp.Or(err, fmt.Errorf("service %q %w", name, app.ErrNotFound))
+	if err != nil {
+		return app.Service{}, err
+	}
+	return app.Service{}, fmt.Errorf("service %q %w", name, app.ErrNotFound)
 }
 
 func serviceDetails(s app.Service) *cmdutil.Table {

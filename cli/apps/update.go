@@ -67,7 +67,13 @@ apps in that project that have no such settings.`,
 	u.out = cmdutil.FormatFlag(cmd)
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := cmp.Or(u.conflict(cmd), u.wait.Check(cmd), u.login.Check(cmd)); err != nil {
+		if err := u.conflict(cmd); err != nil {
+			return err
+		}
+		if err := u.wait.Check(cmd); err != nil {
+			return err
+		}
+		if err := u.login.Check(cmd); err != nil {
 			return err
 		}
 

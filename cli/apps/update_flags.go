@@ -85,14 +85,22 @@ func (f *updateFlags) register(cmd *cobra.Command) {
 }
 
 func (f *updateFlags) conflict(cmd *cobra.Command) error {
-	return cmp.Or(
-		f.AppFlags.Conflict(cmd),
-		f.Startup.Conflict(cmd, "no-startup"),
-		cmdutil.MutuallyExclusive(cmd, "tcp-route", "no-tcp-routes"),
-		cmdutil.MutuallyExclusive(cmd, "udp-route", "no-udp-routes"),
-		cmdutil.MutuallyExclusive(cmd, "http-route", "add-route", "no-routes", "default-routes"),
-		cmdutil.MutuallyExclusive(cmd, "http-route", "remove-route", "no-routes", "default-routes"),
-	)
+	if err := f.AppFlags.Conflict(cmd); err != nil {
+		return err
+	}
+	if err := f.Startup.Conflict(cmd, "no-startup"); err != nil {
+		return err
+	}
+	if err := cmdutil.MutuallyExclusive(cmd, "tcp-route", "no-tcp-routes"); err != nil {
+		return err
+	}
+	if err := cmdutil.MutuallyExclusive(cmd, "udp-route", "no-udp-routes"); err != nil {
+		return err
+	}
+	if err := cmdutil.MutuallyExclusive(cmd, "http-route", "add-route", "no-routes", "default-routes"); err != nil {
+		return err
+	}
+	return cmdutil.MutuallyExclusive(cmd, "http-route", "remove-route", "no-routes", "default-routes")
 }
 
 func (f *updateFlags) options() app.RolloutOptions {

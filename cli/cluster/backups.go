@@ -158,7 +158,7 @@ func backUp(ctx context.Context, st *cmdutil.Streams, out cmdutil.Format, c *cli
 	})
 
 	if out != cmdutil.AsTable {
-		err = cmp.Or(err, out.Encode(st.Out, made))
+		err = errors.Join(err, out.Encode(st.Out, made))
 	}
 	if err != nil {
 		return fmt.Errorf("back up %s: %w", what, err)

@@ -33,7 +33,10 @@ for a recent row. Regular drills need a backup plan for the project or the clust
 	cmdutil.AdviseOnFlags(cmd, "cluster", "each project has its own drills, which also try the backups of the cluster's plan: use --project")
 
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-		if err := cmp.Or(cmdutil.MutuallyExclusive(cmd, "every", "output"), cmdutil.MutuallyExclusive(cmd, "check", "output")); err != nil {
+		if err := cmdutil.MutuallyExclusive(cmd, "every", "output"); err != nil {
+			return err
+		}
+		if err := cmdutil.MutuallyExclusive(cmd, "check", "output"); err != nil {
 			return err
 		}
 		project := cmp.Or(st.CurrentProject(), app.DefaultProject)

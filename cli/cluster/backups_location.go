@@ -51,7 +51,10 @@ they are back. If they are gone for good, --start-over lets backups begin again 
 
 		before, err := c.BackupStatus(ctx)
 		if err == nil && before.Location == "" {
-			err = cmp.Or(c.CheckProtocol(ctx), app.Forbidden("only an admin can see or change it"))
+			if err := c.CheckProtocol(ctx); err != nil {
+				return err
+			}
+			err = app.Forbidden("only an admin can see or change it")
 		}
 		if err != nil {
 			return fmt.Errorf("get the location of backups: %w", err)

@@ -77,7 +77,10 @@ app runs, and the app is restarted once. A busy database is about half as fast t
 			return cmdutil.UsageError(cmd, "name a VOLUME, or choose --project PROJECT or --cluster")
 		}
 
-		if err := cmp.Or(s.wait.Check(cmd), s.choose(ctx, c, names)); err != nil {
+		if err := s.wait.Check(cmd); err != nil {
+			return err
+		}
+		if err := s.choose(ctx, c, names); err != nil {
 			return err
 		}
 		if !changes {

@@ -1,7 +1,6 @@
 package cmdutil
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -107,16 +106,28 @@ func (f *AppFlags) AddsTo(flag string) bool {
 
 // Conflict returns an error if flags contradict each other.
 func (f *AppFlags) Conflict(cmd *cobra.Command) error {
-	return cmp.Or(
-		f.Check.Conflict(cmd, "no-check"),
-		MutuallyExclusive(cmd, "no-check", "check-interval"),
-		MutuallyExclusive(cmd, "no-check", "check-failures"),
-		f.Startup.Conflict(cmd),
-		f.Follow.conflict(cmd),
-		f.Readiness.Conflict(cmd, "no-readiness"),
-		MutuallyExclusive(cmd, "http-route", "no-routes"),
-		MutuallyExclusive(cmd, "user", "run-as-root"),
-	)
+	if err := f.Check.Conflict(cmd, "no-check"); err != nil {
+		return err
+	}
+	if err := MutuallyExclusive(cmd, "no-check", "check-interval"); err != nil {
+		return err
+	}
+	if err := MutuallyExclusive(cmd, "no-check", "check-failures"); err != nil {
+		return err
+	}
+	if err := f.Startup.Conflict(cmd); err != nil {
+		return err
+	}
+	if err := f.Follow.conflict(cmd); err != nil {
+		return err
+	}
+	if err := f.Readiness.Conflict(cmd, "no-readiness"); err != nil {
+		return err
+	}
+	if err := MutuallyExclusive(cmd, "http-route", "no-routes"); err != nil {
+		return err
+	}
+	return MutuallyExclusive(cmd, "user", "run-as-root")
 }
 
 // Build returns the app that the flags describe. The brain validates the rest.

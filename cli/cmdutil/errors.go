@@ -202,7 +202,7 @@ func MutuallyExclusive(cmd *cobra.Command, flags ...string) error {
 func OnlyWith(cmd *cobra.Command, flag string, with ...string) error {
 	var err error
 	cmd.Flags().Visit(func(f *pflag.Flag) {
-		if cmd.InheritedFlags().Lookup(f.Name) != nil {
+		if err != nil || cmd.InheritedFlags().Lookup(f.Name) != nil {
 			return
 		}
 		for _, name := range append(with, flag) {
@@ -210,7 +210,7 @@ func OnlyWith(cmd *cobra.Command, flag string, with ...string) error {
 				return
 			}
 		}
-		err = cmp.Or(err, UsageError(cmd, "--%s can't be combined with --%s", flag, f.Name))
+		err = UsageError(cmd, "--%s can't be combined with --%s", flag, f.Name)
 	})
 	return err
 }

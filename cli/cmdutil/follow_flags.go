@@ -1,7 +1,6 @@
 package cmdutil
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -82,13 +81,16 @@ func (f *FollowFlags) Change(before app.Follow) app.Follow {
 	return after
 }
 
-func (f *FollowFlags) conflict(cmd *cobra.Command) (err error) {
+func (f *FollowFlags) conflict(cmd *cobra.Command) error {
 	for _, name := range FollowFlagNames {
-		if name != "no-follow" {
-			err = cmp.Or(err, MutuallyExclusive(cmd, "no-follow", name))
+		if name == "no-follow" {
+			continue
+		}
+		if err := MutuallyExclusive(cmd, "no-follow", name); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // FollowPatternAt returns the index of the argument that was meant as the value in --follow 1.x, or -1. The parser

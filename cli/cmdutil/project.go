@@ -101,8 +101,8 @@ func ResolveNames(st *Streams, cmd *cobra.Command) {
 
 		var err error
 		cmd.Flags().Visit(func(f *pflag.Flag) {
-			if kind, _ := pflag.UnquoteUsage(f); isProjectName(withoutComposeServices(cmd, []string{kind})) {
-				err = cmp.Or(err, st.resolveFlag(f.Value))
+			if kind, _ := pflag.UnquoteUsage(f); err == nil && isProjectName(withoutComposeServices(cmd, []string{kind})) {
+				err = st.resolveFlag(f.Value)
 			}
 		})
 		if err != nil {

@@ -131,10 +131,12 @@ passphrase separately: you can't restore the backup without it. The file is in a
 		encrypted, err := backup.Encrypt(backup.LeaveRoom(out, filepath.Dir(args[0])), passphrase)
 		if err == nil {
 			info, err = backup.Write(cmd.Context(), cfg.Brain, cmdutil.CurrentVersion(), !noImages, encrypted)
-			err = cmp.Or(err, encrypted.Close())
+			closeErr := encrypted.Close()
+			err = cmp.Or(err, closeErr)
 		}
 
-		if err = cmp.Or(err, out.Sync(), out.Close(), atomicfile.SyncDir(filepath.Dir(args[0]))); err != nil {
+		syncErr := errors.Join(out.Sync(), out.Close(), atomicfile.SyncDir(filepath.Dir(args[0])))
+		if err := cmp.Or(err, syncErr); err != nil {
 			err = errors.Join(fmt.Errorf("back up: %w", err), os.Remove(args[0]))
 			if errors.Is(err, diskspace.ErrFull) {
 				return &cmdutil.Failure{Code: cmdutil.ExitFile, Err: err, Hint: "choose a file on another disk, or add --without-images"}

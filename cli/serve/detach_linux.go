@@ -1,7 +1,6 @@
 package serve
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -150,7 +149,10 @@ func (d detachment) startChild(ctx context.Context) error {
 		if text == "ready" {
 			return nil
 		}
-		return cmp.Or(cmd.Wait(), errors.New("it has ended"))
+		if err := cmd.Wait(); err != nil {
+			return err
+		}
+		return errors.New("it has ended")
 	}
 }
 

@@ -1,7 +1,6 @@
 package serve
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -80,10 +79,13 @@ cell of that cluster, its apps keep running.`,
 
 		syscall.Umask(cellUmask)
 		cfg, err := config.Up(cmd.Flags(), f.file)
-		if err == nil {
-			err = cmp.Or(checkNotCompose(cmd, st), checkJoin(cfg.Brain))
-		}
 		if err != nil {
+			return err
+		}
+		if err := checkNotCompose(cmd, st); err != nil {
+			return err
+		}
+		if err := checkJoin(cfg.Brain); err != nil {
 			return err
 		}
 
@@ -136,10 +138,10 @@ cluster, and takes its settings. Of three brains, any one may fail.`,
 	f.register(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		cfg, err := config.Brain(cmd.Flags(), f.file)
-		if err == nil {
-			err = checkJoin(cfg)
-		}
 		if err != nil {
+			return err
+		}
+		if err := checkJoin(cfg); err != nil {
 			return err
 		}
 		if changed, err := changeRunning(cmd, st, cfg, f.detach); err != nil || changed {
@@ -373,7 +375,10 @@ remembered, and '` + st.Program + ` up' starts them again, unless --delete-data 
 	cmd.Flags().BoolVar(&deleteData, "delete-data", false, "also delete apps, logs, images, certificates and tokens")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		cfg, err := config.Up(settings, file)
-		if err = cmp.Or(err, checkNotCompose(cmd, st)); err != nil {
+		if err != nil {
+			return err
+		}
+		if err := checkNotCompose(cmd, st); err != nil {
 			return err
 		}
 

@@ -1,7 +1,6 @@
 package sudouser
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -38,7 +37,13 @@ func childMain() error {
 	if err := json.NewDecoder(os.Stdin).Decode(&r); err != nil {
 		return err
 	}
-	if err := cmp.Or(syscall.Setgroups(nil), syscall.Setgid(r.User.GID), syscall.Setuid(r.User.UID)); err != nil {
+	if err := syscall.Setgroups(nil); err != nil {
+		return fmt.Errorf("leave root's groups: %w", err)
+	}
+	if err := syscall.Setgid(r.User.GID); err != nil {
+		return fmt.Errorf("join the group of %s: %w", r.User.Name, err)
+	}
+	if err := syscall.Setuid(r.User.UID); err != nil {
 		return fmt.Errorf("become %s: %w", r.User.Name, err)
 	}
 	if r.Forget {

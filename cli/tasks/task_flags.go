@@ -1,7 +1,6 @@
 package tasks
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -78,7 +77,10 @@ func (f *taskFlags) checkArgs(cmd *cobra.Command, got []string, n int, what stri
 // prepare returns the task that the flags describe, and a context and client to create it with. args are the image,
 // unless --as is given, and the command. The brain validates the rest.
 func (f *taskFlags) prepare(cmd *cobra.Command, st *cmdutil.Streams, args []string) (context.Context, *client.Client, app.Task, error) {
-	if err := cmp.Or(f.login.Check(cmd), cmdutil.MutuallyExclusive(cmd, "as", "registry-username")); err != nil {
+	if err := f.login.Check(cmd); err != nil {
+		return nil, nil, app.Task{}, err
+	}
+	if err := cmdutil.MutuallyExclusive(cmd, "as", "registry-username"); err != nil {
 		return nil, nil, app.Task{}, err
 	}
 
@@ -98,10 +100,10 @@ func (f *taskFlags) prepare(cmd *cobra.Command, st *cmdutil.Streams, args []stri
 	}
 
 	b, err := cmdutil.Client()
-	if err == nil {
-		err = st.Engine(b).Upload(cmd.Context(), &files, a)
-	}
 	if err != nil {
+		return nil, nil, app.Task{}, err
+	}
+	if err := st.Engine(b).Upload(cmd.Context(), &files, a); err != nil {
 		return nil, nil, app.Task{}, err
 	}
 

@@ -76,9 +76,10 @@ func (ex Explainer) Schedule(ctx context.Context, name string) (explain.Explanat
 // Machine explains a current or former cell, or a brain that has no cell.
 func (ex Explainer) Machine(ctx context.Context, name string) (explain.Explanation, error) {
 	facts, err := ex.facts(ctx, "", app.EventQuery{Cell: name})
-	if err == nil {
-		facts.Brains, err = ex.Brain.Brains(ctx)
+	if err != nil {
+		return explain.Explanation{}, err
 	}
+	facts.Brains, err = ex.Brain.Brains(ctx)
 	if err != nil {
 		return explain.Explanation{}, err
 	}

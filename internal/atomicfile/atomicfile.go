@@ -55,7 +55,12 @@ func Write(path string, mode fs.FileMode, content func(io.Writer) error) error {
 	if err := MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	dir, err := replace(path, mode, func(f *os.File) error { return cmp.Or(content(f), f.Sync()) })
+	dir, err := replace(path, mode, func(f *os.File) error {
+		if err := content(f); err != nil {
+			return err
+		}
+		return f.Sync()
+	})
 	if err != nil {
 		return err
 	}
@@ -72,7 +77,9 @@ func replace(path string, mode fs.FileMode, write func(*os.File) error) (dir str
 	if err != nil {
 		return dir, writeError(path, err)
 	}
-	if err = cmp.Or(write(f), f.Chmod(mode), f.Close()); err == nil {
+	writeErr := write(f)
+	closeErr := errors.Join(f.Chmod(mode), f.Close())
+	if err = cmp.Or(writeErr, closeErr); err == nil {
 		err = os.Rename(f.Name(), path)
 	}
 	if err != nil {

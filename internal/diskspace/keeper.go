@@ -92,7 +92,10 @@ func (k *Keeper) FairReader(ctx context.Context, r io.Reader, dir string, held i
 		if !enough(Measure(dir)) {
 			k.clean(ctx, dir, Recent, enough)
 		}
-		return cmp.Or(k.Need(ctx, dir, 0), Measure(dir).fair(held+read))
+		if err := k.Need(ctx, dir, 0); err != nil {
+			return err
+		}
+		return Measure(dir).fair(held + read)
 	}}
 }
 

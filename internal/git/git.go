@@ -6,7 +6,6 @@ package git
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -68,18 +67,31 @@ func Init(_ context.Context, dir string) (Repo, error) {
 	}
 	defer d.Close()
 
-	err = giveToGit(d, ".")
+	if err := giveToGit(d, "."); err != nil {
+		return r, err
+	}
 	for _, sub := range []string{"objects", "refs", "info", "hooks"} {
-		if failed := d.Mkdir(sub, 0o700); !errors.Is(failed, fs.ErrExist) {
-			err = cmp.Or(err, failed, giveToGit(d, sub))
+		err := d.Mkdir(sub, 0o700)
+		if errors.Is(err, fs.ErrExist) {
+			continue
+		}
+		if err != nil {
+			return r, err
+		}
+		if err := giveToGit(d, sub); err != nil {
+			return r, err
 		}
 	}
 
 	if _, missing := d.Lstat("HEAD"); missing != nil {
-		err = cmp.Or(err, r.WriteFile("HEAD", []byte("ref: refs/heads/main\n"), 0o600))
+		if err := r.WriteFile("HEAD", []byte("ref: refs/heads/main\n"), 0o600); err != nil {
+			return r, err
+		}
 	}
-	return r, cmp.Or(err, r.WriteFile("config", []byte(config), 0o600),
-		r.WriteFile("info/attributes", []byte("* -export-ignore -export-subst\n"), 0o600)) // an archive is to equal a checkout
+	if err := r.WriteFile("config", []byte(config), 0o600); err != nil {
+		return r, err
+	}
+	return r, r.WriteFile("info/attributes", []byte("* -export-ignore -export-subst\n"), 0o600) // an archive is to equal a checkout
 }
 
 // WriteFile replaces a file in the repository's directory with a file that belongs to git's user.
@@ -96,7 +108,10 @@ func (r Repo) WriteFile(name string, data []byte, perm fs.FileMode) error {
 		}
 
 		_, err = f.Write(data)
-		if err := cmp.Or(err, f.Chmod(perm), f.Close(), giveToGit(d, next)); err != nil {
+		if err := errors.Join(err, f.Chmod(perm), f.Close()); err != nil {
+			return err
+		}
+		if err := giveToGit(d, next); err != nil {
 			return err
 		}
 		return d.Rename(next, name)

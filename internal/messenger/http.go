@@ -49,7 +49,10 @@ func (r Receiver) request(m Message) (*http.Request, error) {
 		body = object{"title": m.Title, "text": m.Text}
 		more, err := json.Marshal(m.JSON)
 		var fields map[string]json.RawMessage
-		if err = cmp.Or(err, json.Unmarshal(more, &fields)); err != nil {
+		if err != nil {
+			return nil, fmt.Errorf("encode the message: %w", err)
+		}
+		if err := json.Unmarshal(more, &fields); err != nil {
 			return nil, fmt.Errorf("encode the message: %w", err)
 		}
 		for name, value := range fields {

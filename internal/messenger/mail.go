@@ -146,11 +146,12 @@ func (r Receiver) converse(c *smtp.Client, m Message) error {
 	}
 
 	w, err := c.Data()
-	if err == nil {
-		_, err = msg.WriteTo(w)
-		err = cmp.Or(err, w.Close())
-	}
 	if err != nil {
+		return fmt.Errorf("the mail server refused the message: %w", err)
+	}
+	_, err = msg.WriteTo(w)
+	closeErr := w.Close()
+	if err := cmp.Or(err, closeErr); err != nil {
 		return fmt.Errorf("the mail server refused the message: %w", err)
 	}
 	return nil

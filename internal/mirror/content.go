@@ -184,11 +184,10 @@ func (buf *buffers) eachChunk(ctx context.Context, a, b *os.File, size int64, f 
 		}
 
 		n := min(first.end-offset, chunkSize)
-		err := errors.Join(inA.read(a, buf.a[:n], offset), inB.read(b, buf.b[:n], offset))
-		if err == nil {
-			err = f(offset, buf.a[:n], buf.b[:n])
+		if err := errors.Join(inA.read(a, buf.a[:n], offset), inB.read(b, buf.b[:n], offset)); err != nil {
+			return err
 		}
-		if err != nil {
+		if err := f(offset, buf.a[:n], buf.b[:n]); err != nil {
 			return err
 		}
 		offset += n

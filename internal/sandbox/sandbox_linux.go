@@ -118,27 +118,26 @@ func (m Mount) attach(target string) error {
 		// If it were opened, a process that is forked meanwhile would inherit that, and the root couldn't be made read-only.
 		err = unix.Mknod(target, unix.S_IFREG|0o600, 0)
 	}
-	if err == nil {
-		err = unix.Mount(m.From, target, "", unix.MS_BIND, "")
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		err = m.restrict(target)
+	if err := unix.Mount(m.From, target, "", unix.MS_BIND, ""); err != nil {
+		return err
 	}
-	return err
+	return m.restrict(target)
 }
 
 func (m Mount) attachTree(tree int, target string) error {
-	err := os.MkdirAll(target, 0o755)
-	if err == nil {
-		err = unix.MoveMount(tree, "", unix.AT_FDCWD, target, unix.MOVE_MOUNT_F_EMPTY_PATH)
+	if err := os.MkdirAll(target, 0o755); err != nil {
+		return err
 	}
-	if err == nil {
-		err = unix.Mount("", target, "", unix.MS_PRIVATE, "")
+	if err := unix.MoveMount(tree, "", unix.AT_FDCWD, target, unix.MOVE_MOUNT_F_EMPTY_PATH); err != nil {
+		return err
 	}
-	if err == nil {
-		err = m.restrict(target)
+	if err := unix.Mount("", target, "", unix.MS_PRIVATE, ""); err != nil {
+		return err
 	}
-	return err
+	return m.restrict(target)
 }
 
 func (m Mount) restrict(target string) error {

@@ -34,10 +34,10 @@ func Coalesce(r *http.Request, write func() error) error {
 	c.hold()
 	err := write()
 	e := c.flush()
-	if err == nil {
-		err = e
+	if err != nil {
+		return err
 	}
-	return err
+	return e
 }
 
 type connKey struct{}

@@ -308,10 +308,11 @@ func (d *Set) RemoveLogDrain(ctx context.Context, name string) error {
 func (d *Set) decrypt(s app.StoredLogDrain) (app.LogDrain, error) {
 	full := s.LogDrain
 	secret, err := d.key.Decrypt(s.Encrypted, logDrainKey(s.Name))
-	if err == nil {
-		full.LogReceiver = app.LogReceiver{}
-		err = json.Unmarshal(secret, &full.LogReceiver)
+	if err != nil {
+		return full, err
 	}
+	full.LogReceiver = app.LogReceiver{}
+	err = json.Unmarshal(secret, &full.LogReceiver)
 	return full, err
 }
 

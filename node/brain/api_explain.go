@@ -38,9 +38,10 @@ func (p explainerAPI) ExplainCell(ctx context.Context, id string) (api.Explanati
 func (p explainerAPI) DiagnoseCluster(ctx context.Context) (findings []app.Finding, err error) {
 	err = p.asCaller(ctx, func(c *client.Client) error {
 		info, err := c.Info(ctx)
-		if err == nil {
-			findings, err = gather.Findings(ctx, c, info, "ltc", "")
+		if err != nil {
+			return err
 		}
+		findings, err = gather.Findings(ctx, c, info, "ltc", "")
 		return err
 	})
 	return findings, err

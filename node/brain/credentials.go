@@ -32,9 +32,10 @@ func (b *brain) openCredentials(ctx context.Context) (err error) {
 	b.peers.Mux.HandleFunc("POST "+enrollPath, b.serveEnrollment)
 	if b.quorum.Single() {
 		l, err := b.campaign(ctx)
-		if err == nil {
-			b.credentials, err = b.enroll(l.ca, l.secrets, l.cfg.Domain)
+		if err != nil {
+			return err
 		}
+		b.credentials, err = b.enroll(l.ca, l.secrets, l.cfg.Domain)
 		return err
 	}
 

@@ -1,7 +1,6 @@
 package brain
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -46,8 +45,13 @@ func (l *leader) domainURL() string {
 
 // checkRestore returns an error unless the principal of ctx can give an app an earlier state.
 func (l *leader) checkRestore(ctx context.Context, now, earlier app.App) error {
-	return cmp.Or(l.checkEntry(ctx, earlier.Name, earlier), l.checkNFSServers(ctx, earlier.Name, now.Volumes, earlier.Volumes),
-		l.images.CheckKept(ctx, earlier))
+	if err := l.checkEntry(ctx, earlier.Name, earlier); err != nil {
+		return err
+	}
+	if err := l.checkNFSServers(ctx, earlier.Name, now.Volumes, earlier.Volumes); err != nil {
+		return err
+	}
+	return l.images.CheckKept(ctx, earlier)
 }
 
 // serveDeploys lets deploys and forks use the API until ctx or the term ends. stop interrupts them, and waits for that.

@@ -90,7 +90,10 @@ func (l *leader) senderDialer(name string, restricted bool) egress.Dialer {
 	project := app.ProjectOf(name)
 	return egress.Dialer{Net: l.cfg.Net, Check: func(protocol string, to netip.AddrPort) error {
 		p := l.sched.Project(project)
-		return cmp.Or(p.Check(app.PermissionHostNetwork, "the brain's network"), l.checkDestination(p, protocol, to))
+		if err := p.Check(app.PermissionHostNetwork, "the brain's network"); err != nil {
+			return err
+		}
+		return l.checkDestination(p, protocol, to)
 	}}
 }
 

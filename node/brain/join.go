@@ -87,7 +87,10 @@ func join(ctx context.Context, cfg config.BrainConfig, localCell, version string
 	local, err1 := quorum.Inspect(brainDir(cfg.Common))
 	token, err2 := auth.ParseToken(string(cfg.Token))
 	name, err3 := nodeName(cfg.DataDir, localCell, log)
-	if err := cmp.Or(err1, err2, err3, quorum.CheckPort(cfg.Peer)); err != nil {
+	if err := cmp.Or(err1, err2, err3); err != nil {
+		return false, err
+	}
+	if err := quorum.CheckPort(cfg.Peer); err != nil {
 		return false, err
 	}
 
@@ -179,8 +182,11 @@ func (b *brain) waitUntilJoined(ctx context.Context) error {
 // checkJoined asks the leader about this brain. settled means that its cell is alive, and no vote is about to be given.
 func (b *brain) checkJoined(ctx context.Context) (settled bool, problem error) {
 	access, err := Access(b.cfg)
-	if err != nil || access.Token == "" {
-		return false, cmp.Or(err, errors.New("it has no copy of the state"))
+	if err != nil {
+		return false, err
+	}
+	if access.Token == "" {
+		return false, errors.New("it has no copy of the state")
 	}
 
 	c, err := client.New(client.Config{

@@ -1,7 +1,6 @@
 package brain
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -69,7 +68,10 @@ func (r ClusterRestore) Run(ctx context.Context) (done RestoredCluster, err erro
 
 	prepare := func(s *store.Store) error {
 		st, err := s.Load()
-		if err = cmp.Or(err, r.keepSettings(s, &done)); err != nil || r.BrainOnly {
+		if err != nil {
+			return err
+		}
+		if err := r.keepSettings(s, &done); err != nil || r.BrainOnly {
 			return err
 		}
 		if !r.CellsLost {

@@ -28,9 +28,10 @@ func PushIndex(ctx context.Context, to Remote, digests []string) (digest string,
 	for _, d := range digests {
 		img, err := remote.Image(ref.Context().Digest(d), opts...)
 		var config *v1.ConfigFile
-		if err == nil {
-			config, err = img.ConfigFile()
+		if err != nil {
+			return "", nil, fmt.Errorf("read the image %s@%s: %w", ref.Context().RepositoryStr(), d, err)
 		}
+		config, err = img.ConfigFile()
 		if err != nil {
 			return "", nil, fmt.Errorf("read the image %s@%s: %w", ref.Context().RepositoryStr(), d, err)
 		}

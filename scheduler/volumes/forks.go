@@ -54,10 +54,10 @@ func (vc *Controller) AddForked(ctx context.Context, p app.Project, made []app.S
 	vc.cfg.Mu.Lock()
 	c, err := vc.state.forkChange(p, made)
 	vc.cfg.Mu.Unlock()
-	if err == nil {
-		err = vc.cfg.Writer.Commit(c)
-	}
 	if err != nil {
+		return err
+	}
+	if err := vc.cfg.Writer.Commit(c); err != nil {
 		return err
 	}
 

@@ -102,10 +102,10 @@ func (vc *Controller) AddRestored(ctx context.Context, all []Restored) error {
 	defer vc.cfg.WriteMu.Unlock()
 
 	c, err := vc.restoreChange(all)
-	if err == nil {
-		err = vc.cfg.Writer.Commit(c)
-	}
 	if err != nil {
+		return err
+	}
+	if err := vc.cfg.Writer.Commit(c); err != nil {
 		return err
 	}
 

@@ -36,10 +36,10 @@ func (vc *Controller) ChangeVolumeSettings(ctx context.Context, r app.VolumeSett
 	c, err := vc.state.planVolumeSettings(r)
 	vc.cfg.Mu.Unlock()
 
-	if err == nil {
-		err = vc.cfg.Writer.Commit(c)
-	}
 	if err != nil {
+		return err
+	}
+	if err := vc.cfg.Writer.Commit(c); err != nil {
 		return err
 	}
 
@@ -84,11 +84,19 @@ func (s *State) planVolumeSettings(r app.VolumeSettingsChange) (c app.StoreChang
 		p := s.project(r.Project)
 		p.VolumeSettings = r.Apply(p.VolumeSettings)
 		c.PutProjects = []app.Project{p}
-		err = cmp.Or(p.Validate(), r.CheckWayBack("the project "+p.Name, app.ResolveVolumeSettings(p.VolumeSettings, s.clusterSettings)))
+		if err := p.Validate(); err != nil {
+			return c, err
+		}
+		err = r.CheckWayBack("the project "+p.Name, app.ResolveVolumeSettings(p.VolumeSettings, s.clusterSettings))
+	}
+	if err != nil {
+		return c, err
 	}
 
 	if app.ResolveVolumeSettings(r.Set).Snapshots {
-		err = cmp.Or(err, s.checkSnapshotCells(r.Volumes))
+		if err := s.checkSnapshotCells(r.Volumes); err != nil {
+			return c, err
+		}
 	}
 	var losses []string
 	for _, id := range slices.Sorted(maps.Keys(s.records)) {
@@ -98,12 +106,16 @@ func (s *State) planVolumeSettings(r app.VolumeSettingsChange) (c app.StoreChang
 		}
 		if len(r.Volumes) > 0 {
 			v.Settings = r.Apply(v.Settings)
-			err = cmp.Or(err, r.CheckWayBack("volume "+v.VolumeKey.String(), s.policyAfter(c, v, false)))
+			if err := r.CheckWayBack("volume "+v.VolumeKey.String(), s.policyAfter(c, v, false)); err != nil {
+				return c, err
+			}
 		}
 
 		wanted := s.policyAfter(c, v, false).Snapshots
 		v.DropSnapshots = !wanted && (v.DropSnapshots || (r.TurnsSnapshotsOff() && s.mayBeImage(v)))
-		err = cmp.Or(err, s.checkSettingsOf(v, r))
+		if err := s.checkSettingsOf(v, r); err != nil {
+			return c, err
+		}
 		if len(r.Volumes) > 0 || !reflect.DeepEqual(v, s.records[id]) {
 			c.PutVolumes = append(c.PutVolumes, v)
 		}
@@ -112,12 +124,14 @@ func (s *State) planVolumeSettings(r app.VolumeSettingsChange) (c app.StoreChang
 		}
 	}
 
-	err = cmp.Or(err, s.checkGroupsAllowWayBack(c))
-	slices.Sort(losses)
-	if err == nil && len(losses) > 0 && !r.DeleteSnapshots {
-		err = app.Conflict("this would delete %s", strings.Join(losses, ", "))
+	if err := s.checkGroupsAllowWayBack(c); err != nil {
+		return c, err
 	}
-	return c, err
+	if len(losses) > 0 && !r.DeleteSnapshots {
+		slices.Sort(losses)
+		return c, app.Conflict("this would delete %s", strings.Join(losses, ", "))
+	}
+	return c, nil
 }
 
 // checkGroupsAllowWayBack returns an app.ErrInvalid if a volume is to become a plain directory while being copied along

@@ -94,11 +94,11 @@ func (s *Store) manifest(ctx context.Context, name string) (b app.VolumeBackup, 
 	if errors.Is(err, fs.ErrNotExist) {
 		return b, fmt.Errorf("backup %s %w in %s", name, app.ErrNotFound, s.where())
 	}
-	if err == nil {
-		defer f.Close()
-		err = json.NewDecoder(io.LimitReader(f, maxManifest)).Decode(&b)
-	}
 	if err != nil {
+		return b, fmt.Errorf("read the description of backup %s from %s: %w", name, s.where(), err)
+	}
+	defer f.Close()
+	if err := json.NewDecoder(io.LimitReader(f, maxManifest)).Decode(&b); err != nil {
 		return b, fmt.Errorf("read the description of backup %s from %s: %w", name, s.where(), err)
 	}
 

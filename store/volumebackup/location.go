@@ -132,7 +132,7 @@ func (s *Store) awaitIdle(ctx context.Context) error {
 func (s *Store) adoptLocation(ctx context.Context) error {
 	err := s.forgetAbsent(ctx)
 	for _, r := range s.recorded() {
-		err = cmp.Or(err, s.update(r, func(rec *record) {
+		err = errors.Join(err, s.update(r, func(rec *record) {
 			rec.CheckAt = time.Now().UTC().Add(firstCheck)
 			rec.CheckedAt = time.Time{}
 		}))

@@ -1,7 +1,6 @@
 package volumebackup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,7 +38,10 @@ func (s *Store) SetPassphrase(ctx context.Context, passphrase string) error {
 		row, _ := s.records.Get(passphraseRow)
 		if row.Retired == passphrase {
 			if err := s.testPassphrase(ctx, all, row.Password, ""); !errors.Is(err, app.ErrInvalid) {
-				return cmp.Or(err, app.Invalid("that passphrase isn't the one in use, because a change was interrupted: add --change to use it"))
+				if err != nil {
+					return err
+				}
+				return app.Invalid("that passphrase isn't the one in use, because a change was interrupted: add --change to use it")
 			}
 			row.Retired = "" // the store was restored from the middle of a change
 		}
@@ -79,7 +81,10 @@ func RecordPassphrase(records table.Store, passphrase string) error {
 func (s *Store) testPassphrase(ctx context.Context, all []*repository, passphrase, advice string) error {
 	for _, r := range all[:min(len(all), 5)] { // each takes half a second
 		if ok, err := s.opens(ctx, r, "", passphrase); !ok {
-			return cmp.Or(err, app.Invalid("the backups in %s have another passphrase: %s", s.place(r), advice))
+			if err != nil {
+				return err
+			}
+			return app.Invalid("the backups in %s have another passphrase: %s", s.place(r), advice)
 		}
 	}
 	return nil
@@ -103,7 +108,10 @@ func (s *Store) opens(ctx context.Context, r *repository, key, passphrase string
 // only then deletes the old keys, so the stored passphrase opens all backups at any moment. If it fails, Watch deletes the
 // keys of the other one. progress counts steps, of which each repository has two.
 func (s *Store) ChangePassphrase(ctx context.Context, passphrase string, progress func(done, total int64)) error {
-	if err := cmp.Or(app.CheckBackupPassphrase(passphrase), s.Ready()); err != nil {
+	if err := app.CheckBackupPassphrase(passphrase); err != nil {
+		return err
+	}
+	if err := s.Ready(); err != nil {
 		return err
 	}
 

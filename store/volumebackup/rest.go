@@ -227,7 +227,10 @@ func (a *Access) putSmall(ctx context.Context, kind, id string, body io.Reader) 
 	}
 	if kind == configFile || kind == lockFiles { // so that it can neither replace the config nor adopt another's lock
 		if _, err := a.s.files().size(ctx, a.file(kind, id)); !errors.Is(err, fs.ErrNotExist) {
-			return cmp.Or(err, error(refusal(http.StatusForbidden)))
+			if err != nil {
+				return err
+			}
+			return refusal(http.StatusForbidden)
 		}
 	}
 	if store, err := a.admitFile(kind, id, data); !store {

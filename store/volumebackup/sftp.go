@@ -74,9 +74,10 @@ func (s *sftpServer) login() (*ssh.ClientConfig, error) {
 	hosts := cmp.Or(s.knownHosts, filepath.Join(home, ".ssh/known_hosts"))
 	text, err := os.ReadFile(keyFile)
 	var key ssh.Signer
-	if err == nil {
-		key, err = ssh.ParsePrivateKey(text)
+	if err != nil {
+		return nil, fmt.Errorf("read the SSH key %s: %v; name one without a passphrase with --sftp-key", keyFile, err)
 	}
+	key, err = ssh.ParsePrivateKey(text)
 	if err != nil { // not wrapped: a missing key must not look like a missing backup
 		return nil, fmt.Errorf("read the SSH key %s: %v; name one without a passphrase with --sftp-key", keyFile, err)
 	}
@@ -205,7 +206,8 @@ func (s *sftpServer) put(ctx context.Context, name string, r io.Reader, size int
 		if err == nil {
 			err = c.sync(f)
 		}
-		if err = cmp.Or(err, f.Close()); err == nil {
+		closeErr := f.Close()
+		if err = cmp.Or(err, closeErr); err == nil {
 			err = c.rename(temp, file)
 		}
 		if err != nil {
@@ -262,7 +264,7 @@ func (c *sftpConn) sync(f *sftp.File) error {
 func (c *sftpConn) syncDir(dir string) error {
 	f, err := c.Open(dir)
 	if err == nil {
-		err = cmp.Or(c.sync(f), f.Close())
+		err = errors.Join(c.sync(f), f.Close())
 	}
 	if errors.Is(err, sftp.ErrSSHFxConnectionLost) {
 		return err

@@ -54,7 +54,10 @@ func OpenWithoutBrain(cfg Config, passphrase string) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s, cmp.Or(restic.Installed(), s.records.Put(passphraseRow, record{Password: passphrase}))
+	if err := restic.Installed(); err != nil {
+		return s, err
+	}
+	return s, s.records.Put(passphraseRow, record{Password: passphrase})
 }
 
 // WithRepository calls use with a project's repository, which restic can only read, using --no-lock.

@@ -199,7 +199,10 @@ func (s *Store) alone(ctx context.Context, r *repository, use func(*Access) erro
 	defer leave()
 
 	if exists, err := s.locate(ctx, r); !exists {
-		return cmp.Or(err, fmt.Errorf("%w in %s: mount or repair it, or make a new backup", errNoRepository, s.place(r)))
+		if err != nil {
+			return err
+		}
+		return fmt.Errorf("%w in %s: mount or repair it, or make a new backup", errNoRepository, s.place(r))
 	}
 
 	a := s.newAccess(ctx, r, owning)
@@ -232,7 +235,8 @@ func (a *Access) prune() error {
 	all, err := a.s.files().list(a.ctx, a.repo.dir, true)
 	for _, e := range all {
 		if base := path.Base(e.name); isTemporary(base) && len(base) > 65 && isID(base[1:65]) {
-			err = cmp.Or(err, a.s.files().remove(a.ctx, path.Join(a.repo.dir, e.name)))
+			failure := a.s.files().remove(a.ctx, path.Join(a.repo.dir, e.name))
+			err = cmp.Or(err, failure)
 		}
 	}
 	return err

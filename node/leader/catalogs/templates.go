@@ -88,7 +88,13 @@ func (s *Set) Show(who app.Principal, r app.TemplateRequest) (app.TemplateDetail
 // convert returns the files and the variables for a request. If the template is at fault, that is in the details.
 func (s *Set) convert(r app.TemplateRequest, known map[string]string) (details app.TemplateDetails, _ map[string]string, _ error) {
 	t, source, err := s.find(r.Template)
-	if err := cmp.Or(err, app.Project{Name: r.Project}.Validate(), checkHost(r.Host)); err != nil {
+	if err != nil {
+		return details, nil, err
+	}
+	if err := (app.Project{Name: r.Project}).Validate(); err != nil {
+		return details, nil, err
+	}
+	if err := checkHost(r.Host); err != nil {
 		return details, nil, err
 	}
 

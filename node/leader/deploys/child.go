@@ -168,7 +168,8 @@ func (c *child) run(ctx context.Context) error {
 				App: s.App, Action: string(s.Action), Image: s.Want.Image, Changes: withoutSourcePath(s.Changes),
 			})
 		}
-		err = cmp.Or(err, c.checkStep(ctx, s))
+		refusal := c.checkStep(ctx, s) // a preview lists the other steps all the same
+		err = cmp.Or(err, refusal)
 	}
 	if err != nil || c.Preview {
 		return err
@@ -181,7 +182,10 @@ func (c *child) run(ctx context.Context) error {
 }
 
 func (c *child) unpack(files io.Reader) error {
-	if err := cmp.Or(os.MkdirAll(c.checkout, 0o755), os.Mkdir("/tmp", 0o755)); err != nil {
+	if err := os.MkdirAll(c.checkout, 0o755); err != nil {
+		return err
+	}
+	if err := os.Mkdir("/tmp", 0o755); err != nil {
 		return err
 	}
 
@@ -202,17 +206,27 @@ func restoreFiles(source app.ReleaseSource) error {
 		files = append(files, app.SourceFile{Path: part.Dir, IsDir: true})
 	}
 
-	err := os.Setenv("HOME", source.Home)
+	if err := os.Setenv("HOME", source.Home); err != nil {
+		return err
+	}
 	for _, f := range files {
-		switch _, missing := os.Lstat(f.Path); {
-		case missing == nil: // such as /etc/localtime
-		case f.IsDir:
-			err = cmp.Or(err, os.MkdirAll(f.Path, 0o755))
-		default:
-			err = cmp.Or(err, os.MkdirAll(filepath.Dir(f.Path), 0o755), os.WriteFile(f.Path, []byte(f.Content), 0o644))
+		if _, err := os.Lstat(f.Path); err == nil { // such as /etc/localtime
+			continue
+		}
+		if f.IsDir {
+			if err := os.MkdirAll(f.Path, 0o755); err != nil {
+				return err
+			}
+			continue
+		}
+		if err := os.MkdirAll(filepath.Dir(f.Path), 0o755); err != nil {
+			return err
+		}
+		if err := os.WriteFile(f.Path, []byte(f.Content), 0o644); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // lastBytes keeps as much of what was written last as endOfFiles has.
@@ -332,7 +346,10 @@ func (c *child) prepare(ctx context.Context) (*apply.Deployment, error) {
 		return nil, err
 	}
 
-	if err := cmp.Or(files.UseImages(images), c.checkHold(files.Inputs())); err != nil {
+	if err := files.UseImages(images); err != nil {
+		return nil, err
+	}
+	if err := c.checkHold(files.Inputs()); err != nil {
 		return nil, err
 	}
 	for _, note := range files.Notes {

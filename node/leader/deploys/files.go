@@ -98,10 +98,10 @@ func copyTar(w io.Writer, r io.Reader) error {
 			mode = 0o755
 		}
 		err = tw.WriteHeader(&tar.Header{Typeflag: h.Typeflag, Name: h.Name, Linkname: h.Linkname, Size: h.Size, Mode: mode, ModTime: now})
-		if err == nil {
-			_, err = io.Copy(tw, tr)
-		}
 		if err != nil {
+			return err
+		}
+		if _, err := io.Copy(tw, tr); err != nil {
 			return err
 		}
 	}

@@ -22,10 +22,10 @@ func eachSuccess(store table.Store, visit func(record, content) error) error {
 		}
 
 		c, err := r.contentOf(rec.ID)
-		if err == nil {
-			err = visit(rec, c)
-		}
 		if err != nil {
+			return err
+		}
+		if err := visit(rec, c); err != nil {
 			return err
 		}
 	}

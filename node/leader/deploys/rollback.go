@@ -126,8 +126,11 @@ func (r *Runner) planRollback(req app.ProjectRollback) (p rollback, err error) {
 	}
 
 	then, err := r.contentOf(p.target.ID)
-	if err != nil || len(then.apps) == 0 {
-		return p, cmp.Or(err, app.Invalid("the apps of release %d weren't kept: deploy its files again", p.target.Number))
+	if err != nil {
+		return p, err
+	}
+	if len(then.apps) == 0 {
+		return p, app.Invalid("the apps of release %d weren't kept: deploy its files again", p.target.Number)
 	}
 
 	p.source = then.source
@@ -136,9 +139,11 @@ func (r *Runner) planRollback(req app.ProjectRollback) (p rollback, err error) {
 	p.planApps(then.apps, later, read, r.cfg.Scheduler.WithConversions)
 	for _, e := range p.apps {
 		now := cmp.Or(e.Before.App, &app.App{})
-		err = cmp.Or(err, r.cfg.Scheduler.CheckRestore(*now, *e.After.App)) // before another app has gone back in vain
+		if err := r.cfg.Scheduler.CheckRestore(*now, *e.After.App); err != nil { // before another app has gone back in vain
+			return p, err
+		}
 	}
-	return p, err
+	return p, nil
 }
 
 // planOthers takes back the changes to secrets, drains and tags, as far as nobody else has changed them since.
@@ -244,23 +249,34 @@ func (r *Runner) skipUnrestorableTags(ctx context.Context, p *rollback) {
 // authorize returns an error unless the principal of ctx could make the changes of p by hand. Drains pass to that principal.
 func (r *Runner) authorize(ctx context.Context, p rollback, check func(before, after app.App) error) error {
 	who := app.PrincipalFromContext(ctx)
-	var err error
 	for _, e := range p.apps {
 		before := *cmp.Or(e.Before.App, &app.App{})
 		before.Image = e.After.App.Image // the project has run it
-		err = cmp.Or(err, e.After.App.Validate(), check(before, *e.After.App), r.cfg.CheckApp(ctx, before, *e.After.App))
+		if err := e.After.App.Validate(); err != nil {
+			return err
+		}
+		if err := check(before, *e.After.App); err != nil {
+			return err
+		}
+		if err := r.cfg.CheckApp(ctx, before, *e.After.App); err != nil {
+			return err
+		}
 	}
 
 	for _, e := range p.others {
 		isForAll := func(s state) bool { return s.Drain != nil && s.Drain.AllProjects }
+		var err error
 		switch {
 		case who.IsAdmin():
 		case e.Type == ofSecret:
-			err = cmp.Or(err, r.cfg.CheckSecret(ctx, e.Name))
+			err = r.cfg.CheckSecret(ctx, e.Name)
 		case isForAll(e.Before), isForAll(*e.After):
-			err = cmp.Or(err, app.Forbidden("%s is for all projects: ask an admin to roll the project back", e.subject))
+			err = app.Forbidden("%s is for all projects: ask an admin to roll the project back", e.subject)
 		case e.After.Drain != nil:
-			err = cmp.Or(err, r.cfg.Scheduler.Project(p.Project).Check(app.PermissionHostNetwork, e.subject.String()))
+			err = r.cfg.Scheduler.Project(p.Project).Check(app.PermissionHostNetwork, e.subject.String())
+		}
+		if err != nil {
+			return err
 		}
 
 		if drain := e.After.Drain; drain != nil {
@@ -268,7 +284,7 @@ func (r *Runner) authorize(ctx context.Context, p rollback, check func(before, a
 			drain.Restricted = drain.Restricted || !who.IsAdmin()
 		}
 	}
-	return cmp.Or(err, r.checkNewMounts(p))
+	return r.checkNewMounts(p)
 }
 
 // allowedRollback is planRollback for the principal of ctx.
@@ -338,13 +354,15 @@ func (r *Runner) goBack(ctx context.Context, l *live, p rollback) error {
 	}
 
 	ctx = volumes.KeepingData(ctx)
-	removeSurplus := func() (err error) {
+	removeSurplus := func() error {
 		for _, name := range p.surplus {
 			l.printf("%s is removed. Its volumes stay.", name)
-			err = cmp.Or(err, r.journaled(l, appSubjects(name), func() error { return r.cfg.Apps.Remove(ctx, name, false) }))
+			if err := r.journaled(l, appSubjects(name), func() error { return r.cfg.Apps.Remove(ctx, name, false) }); err != nil {
+				return err
+			}
 		}
 		p.surplus = nil
-		return err
+		return nil
 	}
 
 	var err error
@@ -413,7 +431,10 @@ func (r *Runner) restoreEntries(ctx context.Context, l *live, p rollback, remove
 	}
 
 	for _, e := range blocked { // a later app has their ports or their data, and has to go first
-		if err := cmp.Or(removeSurplus(), r.restoreEntry(ctx, l, e)); err != nil {
+		if err := removeSurplus(); err != nil {
+			return err
+		}
+		if err := r.restoreEntry(ctx, l, e); err != nil {
 			return err
 		}
 	}

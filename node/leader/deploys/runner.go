@@ -265,7 +265,10 @@ func (r *Runner) describe(req Request) (app.Deploy, error) {
 
 	who, err := r.caller(d)
 	d.UserID = who.ID
-	return d, cmp.Or(err, fork.CheckReserved(r.project(d.Project)))
+	if err != nil {
+		return d, err
+	}
+	return d, fork.CheckReserved(r.project(d.Project))
 }
 
 // Run deploys, and writes the output to out, which may be nil, in whole lines. The error isn't part of the output, and
@@ -312,7 +315,10 @@ func (r *Runner) Start(req Request) (d app.Deploy, ended <-chan struct{}, err er
 // start records a deploy, and runs it in the background.
 func (r *Runner) start(req Request) (app.Deploy, *live, error) {
 	d, err := r.describe(req)
-	if err := cmp.Or(err, r.checkBranch(req)); err != nil {
+	if err != nil {
+		return d, nil, err
+	}
+	if err := r.checkBranch(req); err != nil {
 		return d, nil, err
 	}
 
@@ -326,15 +332,27 @@ func (r *Runner) start(req Request) (app.Deploy, *live, error) {
 	return l.record().Deploy, l, nil
 }
 
+// awaitSource waits for the turn of a deploy, checks that req is still possible then, and returns the result of sourceFor.
+func (r *Runner) awaitSource(ctx context.Context, req Request, l *live) (*app.ReleaseSource, error) {
+	if err := r.awaitTurn(ctx, l); err != nil {
+		return nil, err
+	}
+	if err := r.checkBranch(req); err != nil {
+		return nil, err
+	}
+	if err := r.checkEdit(req); err != nil {
+		return nil, err
+	}
+	return r.sourceFor(l.record().Deploy)
+}
+
 // deploy waits for its turn, runs the engine, and records the result.
 func (r *Runner) deploy(ctx context.Context, req Request, l *live) {
-	d := l.record().Deploy
-	err := r.awaitTurn(ctx, l)
 	defer l.endTurn()
-	if err = cmp.Or(err, r.checkBranch(req), r.checkEdit(req)); err == nil {
-		req.again, err = r.sourceFor(d)
-	}
-	if err != nil {
+
+	d := l.record().Deploy
+	var err error
+	if req.again, err = r.awaitSource(ctx, req, l); err != nil {
 		r.finish(l, err)
 		return
 	}

@@ -136,7 +136,10 @@ func (r *Runner) runChild(ctx context.Context, d app.Deploy, req Request, out io
 	case cause != nil:
 		return result{}, cause
 	}
-	return result{}, cmp.Or(err, errors.New("the deploy engine has ended without a result: please report this bug"))
+	if err != nil {
+		return result{}, err
+	}
+	return result{}, errors.New("the deploy engine has ended without a result: please report this bug")
 }
 
 // sendFiles writes the files of a request for the child.
@@ -156,7 +159,8 @@ func (r *Runner) sendFiles(ctx context.Context, req Request, to io.Writer) error
 	}
 	from.Close()
 	<-written
-	switch err = cmp.Or(err, buffered.Flush()); {
+	flushErr := buffered.Flush()
+	switch err = cmp.Or(err, flushErr); {
 	case err == nil, errors.Is(err, app.ErrInvalid):
 		return err
 	case errors.Is(err, diskspace.ErrFull):
@@ -177,7 +181,10 @@ func makeRoot(root string) (net.Listener, error) {
 	for _, name := range []string{"/etc/localtime", "/etc/timezone"} { // many Compose files mount these files, which aren't secret
 		if content, err := os.ReadFile(name); err == nil {
 			path := filepath.Join(root, name)
-			if err := cmp.Or(os.WriteFile(path, content, 0o644), os.Chmod(path, 0o644)); err != nil { // whatever the umask is
+			if err := os.WriteFile(path, content, 0o644); err != nil {
+				return nil, err
+			}
+			if err := os.Chmod(path, 0o644); err != nil { // whatever the umask is
 				return nil, err
 			}
 		}
@@ -196,8 +203,8 @@ func makeRoot(root string) (net.Listener, error) {
 
 	ln.SetUnlinkOnClose(false)
 	for _, name := range []string{socketName, "etc", "."} {
-		if os.Geteuid() == 0 {
-			err = cmp.Or(err, os.Chown(filepath.Join(root, name), nobody, nobody))
+		if err == nil && os.Geteuid() == 0 {
+			err = os.Chown(filepath.Join(root, name), nobody, nobody)
 		}
 	}
 	if err != nil {
@@ -327,15 +334,32 @@ func confine() error {
 	limit := func(what int, n uint64) error { return unix.Setrlimit(what, &unix.Rlimit{Cur: n, Max: n}) }
 	_ = oomscore.Set(oomscore.Self, oomscore.Max) // the limit holds without it
 
-	err = cmp.Or(limit(unix.RLIMIT_DATA, dataKB<<10+childMemory), limit(unix.RLIMIT_CPU, uint64(childCPU.Seconds())),
-		limit(unix.RLIMIT_CORE, 0), syscall.Chroot("."), os.Chdir("/"))
+	if err := limit(unix.RLIMIT_DATA, dataKB<<10+childMemory); err != nil {
+		return err
+	}
+	if err := limit(unix.RLIMIT_CPU, uint64(childCPU.Seconds())); err != nil {
+		return err
+	}
+	if err := limit(unix.RLIMIT_CORE, 0); err != nil {
+		return err
+	}
+	if err := syscall.Chroot("."); err != nil {
+		return err
+	}
+	err = os.Chdir("/")
 	if err != nil {
 		return err
 	}
 
 	syscall.Umask(0o022)
 	if os.Geteuid() == 0 {
-		return cmp.Or(syscall.Setgroups(nil), syscall.Setgid(nobody), syscall.Setuid(nobody))
+		if err := syscall.Setgroups(nil); err != nil {
+			return err
+		}
+		if err := syscall.Setgid(nobody); err != nil {
+			return err
+		}
+		return syscall.Setuid(nobody)
 	}
 	return nil // the process only has the capability for chroot, in a user namespace
 }

@@ -43,7 +43,10 @@ func (r *Runner) Begin(ctx context.Context, req app.ReleaseRequest) (app.Deploy,
 
 		l.edit(describe)
 		l.setSource(req.Source)
-		return d, cmp.Or(r.saveLive(l), r.protectData(ctx, l, req.Data))
+		if err := r.saveLive(l); err != nil {
+			return d, err
+		}
+		return d, r.protectData(ctx, l, req.Data)
 	case d.ID != "" || who.Deploy != nil:
 		return app.Deploy{}, errEnded(d)
 	}
@@ -66,7 +69,11 @@ func (r *Runner) Begin(ctx context.Context, req app.ReleaseRequest) (app.Deploy,
 	if err := r.launch(l, r.supervise); err != nil {
 		return app.Deploy{}, err
 	}
-	if err := cmp.Or(r.adoptTags(l), r.protectData(ctx, l, req.Data)); err != nil {
+	if err := r.adoptTags(l); err != nil {
+		l.cancel(err)
+		return app.Deploy{}, err
+	}
+	if err := r.protectData(ctx, l, req.Data); err != nil {
 		l.cancel(err)
 		return app.Deploy{}, err
 	}

@@ -67,7 +67,8 @@ func (r *Runner) VariablesFor(who app.Principal, project string) (app.ProjectVar
 			vars.Values[name] = v
 		}
 	}
-	return r.withProvided(project, vars), cmp.Or(err, fork.CheckReserved(r.project(project))) // local deploys ask for this first
+	reserved := fork.CheckReserved(r.project(project)) // local deploys ask for this first
+	return r.withProvided(project, vars), cmp.Or(err, reserved)
 }
 
 // markForeign returns a copy of vars with app.Variable.Foreign set.

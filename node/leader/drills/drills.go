@@ -5,7 +5,6 @@
 package drills
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -141,5 +140,8 @@ func (s *Set) checkProject(who app.Principal, project string) error {
 	case !s.hasApps(project):
 		return app.Invalid("the project %.100s has no apps to try a backup with: choose another one with --project", project)
 	}
-	return cmp.Or(who.CheckEdit(project), fork.CheckAccess(who, p, s.cfg.Forks.DataOf(p)))
+	if err := who.CheckEdit(project); err != nil {
+		return err
+	}
+	return fork.CheckAccess(who, p, s.cfg.Forks.DataOf(p))
 }

@@ -28,16 +28,21 @@ func withSettings(who app.Principal, d app.Drill, next app.DrillSettings, now ti
 		return d, app.Forbidden("only an admin can change or end this drill, because an admin has set it: ask an admin to do it")
 	}
 
-	var err error
 	if next.Cron != d.Cron {
-		d.NextAt, err = nextTime(next.Cron, now)
+		var err error
+		if d.NextAt, err = nextTime(next.Cron, now); err != nil {
+			return d, err
+		}
 	}
 	if next.Check != nil {
-		err = cmp.Or(err, next.Check.Validate())
+		if err := next.Check.Validate(); err != nil {
+			return d, err
+		}
 	}
+
 	d.DrillSettings = next
 	d.ProjectOwned = !who.IsAdmin()
-	return d, err
+	return d, nil
 }
 
 // nextTime returns when a schedule is due after now, or zero if it's empty.

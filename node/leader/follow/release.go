@@ -97,7 +97,10 @@ func (p *project) release(ctx context.Context, all []update) (begun bool, err er
 	var names []string
 	for i, u := range all {
 		next, err := p.Images.WithVersion(p.withRights(ctx, u.rights, u.app.Image), u.app, u.found.ImageVersion)
-		if err = cmp.Or(err, next.CheckPlatform(p.Scheduler.Cells())); err != nil {
+		if err != nil {
+			return false, err
+		}
+		if err := next.CheckPlatform(p.Scheduler.Cells()); err != nil {
 			return false, err
 		}
 		if err := p.Scheduler.CheckFollowed(u.app, next.Spec); err != nil { // or every check would add a failed release
@@ -151,11 +154,14 @@ func (p *project) rehearse(ctx context.Context, all []update) error {
 
 	for _, u := range all {
 		if works {
-			err = cmp.Or(err, p.Scheduler.CheckFollowed(u.app, u.spec))
+			if err := p.Scheduler.CheckFollowed(u.app, u.spec); err != nil {
+				return err
+			}
 			continue
 		}
 		status := u.app.Following.AfterChange(&app.App{Spec: u.spec}, &u.app, true, time.Now().UTC())
-		err = cmp.Or(p.Scheduler.SetFollowStatus(u.app, status), err, app.ErrConflict)
+		unsaved := p.Scheduler.SetFollowStatus(u.app, status)
+		err = cmp.Or(unsaved, err, app.ErrConflict)
 	}
 	return err
 }

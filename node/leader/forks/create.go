@@ -31,21 +31,27 @@ type order struct {
 // Create implements server.Forks. A fork that couldn't be created keeps only its error, and can be created again.
 func (m *Manager) Create(ctx context.Context, parent string, r app.ForkRequest) (app.ForkStatus, error) {
 	who := app.PrincipalFromContext(ctx)
+	if err := who.CheckEdit(parent); err != nil {
+		return app.ForkStatus{}, err
+	}
 	name, err := fork.Name(who, parent, r.Name)
-	if err := cmp.Or(who.CheckEdit(parent), err, validate(r)); err != nil {
+	if err != nil {
+		return app.ForkStatus{}, err
+	}
+	if err := validate(r); err != nil {
 		return app.ForkStatus{}, err
 	}
 
 	rec := record{Password: newPassword(), KnownTo: []app.Owner{}, StoreID: m.cfg.StoreID}
 	r.Name = name
 	o, err := m.prepare(ctx, newProject(m.cfg.Scheduler.Project(parent), who, r, rec.Password, time.Now().UTC()))
-	if err == nil {
-		err = m.makeWay(ctx, parent, name)
-	}
-	if err == nil {
-		err = m.lock(ctx)
-	}
 	if err != nil {
+		return app.ForkStatus{}, err
+	}
+	if err := m.makeWay(ctx, parent, name); err != nil {
+		return app.ForkStatus{}, err
+	}
+	if err := m.lock(ctx); err != nil {
 		return app.ForkStatus{}, err
 	}
 	defer m.requests.Unlock()
@@ -78,7 +84,10 @@ func validate(r app.ForkRequest) error {
 	if (r.Branch != "") != (r.Purpose == app.ForkPreview) || (r.Branch != "" && !app.IsBranchName(r.Branch)) {
 		return app.Invalid("only previews have a branch, and they need one with a valid name")
 	}
-	return cmp.Or(r.Source.Validate(), r.ForkChange.Validate())
+	if err := r.Source.Validate(); err != nil {
+		return err
+	}
+	return r.ForkChange.Validate()
 }
 
 // newProject returns the settings of a new fork.
@@ -127,7 +136,10 @@ func (m *Manager) prepare(ctx context.Context, p app.Project) (o order, err erro
 
 	p.Fork.Data = fork.PlanData(p, o.apps, o.parent.Forks.Skip)
 	skip := o.parent.Forks.Skip
-	if err := cmp.Or(fork.CheckSkipNames(o.parent.Name, o.apps, skip), fork.CheckSkipped(p, o.apps, skip)); err != nil {
+	if err := fork.CheckSkipNames(o.parent.Name, o.apps, skip); err != nil {
+		return o, err
+	}
+	if err := fork.CheckSkipped(p, o.apps, skip); err != nil {
 		return o, err
 	}
 
@@ -195,9 +207,10 @@ func (o order) scrubCommands() []app.AppCommand {
 func (m *Manager) create(ctx context.Context, o order) error {
 	name := o.project.Name
 	lostServices, err := m.copySecrets(ctx, o)
-	if err == nil {
-		o.project, err = m.copyData(ctx, o)
+	if err != nil {
+		return err
 	}
+	o.project, err = m.copyData(ctx, o)
 	if err != nil {
 		return err
 	}
@@ -221,10 +234,10 @@ func (m *Manager) create(ctx context.Context, o order) error {
 		p.Fork.State = app.ForkStarting
 		p.Fork.LeftOut = leftOut
 	})
-	if err == nil {
-		err = m.copyReleases(ctx, o)
-	}
 	if err != nil {
+		return err
+	}
+	if err := m.copyReleases(ctx, o); err != nil {
 		return err
 	}
 	return m.finish(ctx, o, apps)

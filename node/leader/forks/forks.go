@@ -272,7 +272,10 @@ func (m *Manager) Change(ctx context.Context, name string, c app.ForkChange) (ap
 	defer m.requests.Unlock()
 
 	p, err := m.changeable(ctx, name)
-	if err := cmp.Or(err, c.Validate()); err != nil {
+	if err != nil {
+		return app.ForkStatus{}, err
+	}
+	if err := c.Validate(); err != nil {
 		return app.ForkStatus{}, err
 	}
 	if err := fork.CheckAccess(app.PrincipalFromContext(ctx), m.parentOf(p), p.Fork.Data); err != nil {
@@ -362,24 +365,38 @@ func (m *Manager) checkSettings(who app.Principal, p app.Project, c app.ForkSett
 		}
 	}
 
-	err := app.ProjectVariables{}.With(app.VariablesChange{Set: values}, who.Owner(), time.Now()).Validate()
+	if err := who.CheckEdit(p.Name); err != nil {
+		return err
+	}
+	variables := app.ProjectVariables{}.With(app.VariablesChange{Set: values}, who.Owner(), time.Now())
+	if err := variables.Validate(); err != nil {
+		return err
+	}
+
 	if c.Allow != nil {
-		err = cmp.Or(err, fork.CheckAllowed(p, *c.Allow))
+		if err := fork.CheckAllowed(p, *c.Allow); err != nil {
+			return err
+		}
 	}
 	if c.Skip != nil {
-		err = cmp.Or(err, fork.CheckSkipNames(p.Name, m.appsIn(p.Name), *c.Skip))
+		if err := fork.CheckSkipNames(p.Name, m.appsIn(p.Name), *c.Skip); err != nil {
+			return err
+		}
 	}
 	if c.Secrets != nil {
-		err = cmp.Or(err, m.checkSecrets(p.Name, c.Apply(p.Forks).Secrets))
+		if err := m.checkSecrets(p.Name, c.Apply(p.Forks).Secrets); err != nil {
+			return err
+		}
 	}
 	if c.Previews != nil {
-		err = cmp.Or(err, m.cfg.CheckPreviews(who, p, *c.Previews))
+		if err := m.cfg.CheckPreviews(who, p, *c.Previews); err != nil {
+			return err
+		}
 	}
 
 	// The settings choose code that runs on the data, also in an admin's forks.
 	p.Forks = c.Apply(p.Forks)
-	data := m.DataOf(p)
-	return cmp.Or(who.CheckEdit(p.Name), err, fork.CheckAccess(who, p, data))
+	return fork.CheckAccess(who, p, m.DataOf(p))
 }
 
 // checkSecrets returns an ErrInvalid unless the parent has all secrets in app.ForkSettings.Secrets. After a typing error or a rename,

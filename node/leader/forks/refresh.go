@@ -1,7 +1,6 @@
 package forks
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,7 +21,10 @@ type saved struct {
 // Refresh implements server.Forks. Volumes that the parent doesn't have stay as they are.
 func (m *Manager) Refresh(ctx context.Context, name string, source app.ForkSource) (app.ForkStatus, error) {
 	p, err := m.changeable(ctx, name)
-	if err := cmp.Or(err, source.Validate()); err != nil {
+	if err != nil {
+		return app.ForkStatus{}, err
+	}
+	if err := source.Validate(); err != nil {
 		return app.ForkStatus{}, err
 	}
 	if p.Fork.Source.Empty || !source.HasData() {
@@ -34,10 +36,10 @@ func (m *Manager) Refresh(ctx context.Context, name string, source app.ForkSourc
 	p.Fork = new(*before)
 	p.Fork.Source = source
 	o, err := m.prepare(ctx, p)
-	if err == nil {
-		err = m.lock(ctx)
-	}
 	if err != nil {
+		return app.ForkStatus{}, err
+	}
+	if err := m.lock(ctx); err != nil {
 		return app.ForkStatus{}, err
 	}
 	defer m.requests.Unlock()
@@ -191,10 +193,10 @@ func (m *Manager) restore(ctx context.Context, name string, own *saved) error {
 			err = m.cfg.Scheduler.RestoreSecret(s)
 		}
 	}
-	if err == nil {
-		err = m.install(ctx, name, own.Apps)
-	}
 	if err != nil {
+		return err
+	}
+	if err := m.install(ctx, name, own.Apps); err != nil {
 		return err
 	}
 

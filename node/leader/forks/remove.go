@@ -97,9 +97,10 @@ func (m *Manager) FreeName(ctx context.Context, name string) error {
 
 func (m *Manager) free(ctx context.Context, name string) error {
 	err := m.clearReserved(ctx, name)
-	if err == nil {
-		_, err = m.cfg.Scheduler.ChangeProject(ctx, name, func(app.Project) app.Project { return app.Project{Name: name} })
+	if err != nil {
+		return err
 	}
+	_, err = m.cfg.Scheduler.ChangeProject(ctx, name, func(app.Project) app.Project { return app.Project{Name: name} })
 	return err
 }
 

@@ -110,7 +110,10 @@ func (s *Set) describe(now situation, branch string) app.Preview {
 // Provide implements server.Previews.
 func (s *Set) Provide(ctx context.Context, project string, r app.PreviewRequest) (app.Preview, error) {
 	ttl := cmp.Or(r.TTL, app.Duration(app.DefaultForkTTL))
-	if err := cmp.Or(s.situation(project).checkRequest(r.Branch), app.ForkChange{TTL: &ttl}.Validate()); err != nil {
+	if err := s.situation(project).checkRequest(r.Branch); err != nil {
+		return app.Preview{}, err
+	}
+	if err := (app.ForkChange{TTL: &ttl}).Validate(); err != nil {
 		return app.Preview{}, err
 	}
 	unlock, err := s.locks.Acquire(ctx, key(project, r.Branch))
@@ -129,10 +132,10 @@ func (s *Set) Provide(ctx context.Context, project string, r app.PreviewRequest)
 	}
 
 	f, err := s.provideFork(ctx, now, r.Branch, ttl)
-	if err == nil {
-		err = s.records.Delete(key(project, r.Branch))
-	}
 	if err != nil {
+		return app.Preview{}, err
+	}
+	if err := s.records.Delete(key(project, r.Branch)); err != nil {
 		return app.Preview{}, err
 	}
 
@@ -314,7 +317,10 @@ func (s *Set) deploy(ctx context.Context, req deploys.Request, out io.Writer) (a
 	if err == nil && f.State == app.ForkFailed {
 		err = errors.New(forkProblem(f.Name))
 	}
-	if err := cmp.Or(err, checkData(now.parent, req.Repository, f.Data)); err != nil { // the parent may have had other mounts
+	if err != nil {
+		return app.Deploy{}, err
+	}
+	if err := checkData(now.parent, req.Repository, f.Data); err != nil { // the parent may have had other mounts
 		return app.Deploy{}, err
 	}
 

@@ -1,7 +1,6 @@
 package push
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -119,11 +118,18 @@ func (s *Server) copyRepository(ctx context.Context, from git.Repo) (git.Repo, e
 		const packs = "objects/pack" // pushes leave no loose objects
 
 		to := filepath.Join(dir, packs)
-		err := cmp.Or(d.Mkdir(to, 0o755), d.Chmod(to, 0o755)) // for git's user, whatever the umask is
-		for _, name := range names(from.Dir, packs) {
-			err = cmp.Or(err, d.Link(filepath.Join(filepath.Base(from.Dir), packs, name), filepath.Join(to, name)))
+		if err := d.Mkdir(to, 0o755); err != nil {
+			return err
 		}
-		return err
+		if err := d.Chmod(to, 0o755); err != nil { // for git's user, whatever the umask is
+			return err
+		}
+		for _, name := range names(from.Dir, packs) {
+			if err := d.Link(filepath.Join(filepath.Base(from.Dir), packs, name), filepath.Join(to, name)); err != nil {
+				return err
+			}
+		}
+		return nil
 	})
 }
 

@@ -94,7 +94,10 @@ func (m *Manager) Create(ctx context.Context, name string, r api.ServiceRequest,
 	service, err := t.Service(name, rec.Variables)
 	service.DisplayName = r.DisplayName
 	service.Tags = append(service.Tags, r.Tags...)
-	if err := cmp.Or(err, service.Validate()); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := service.Validate(); err != nil {
 		return err
 	}
 

@@ -121,7 +121,10 @@ func (m *Manager) changeVersion(ctx context.Context, name string, do func(servic
 	}()
 
 	s, err := m.load(name)
-	if err := cmp.Or(err, m.cfg.CheckEntry(ctx, name, s.status.App)); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := m.cfg.CheckEntry(ctx, name, s.status.App); err != nil {
 		return err
 	}
 	return do(s)
@@ -195,7 +198,8 @@ func (m *Manager) settle(ctx context.Context, name string, step func(string)) er
 	now, err := m.cfg.Scheduler.Status(name)
 	mayGoBack := now.App.Rollout != nil && !now.App.Rollout.Ended() && now.App.DesiredInstances() > 0
 	if err != nil || ctx.Err() != nil || mayGoBack || now.App.IsUpgrading() {
-		return cmp.Or(err, failure, errBusy(name))
+		busy := errBusy(name)
+		return cmp.Or(err, failure, busy)
 	}
 
 	var scratch []string
@@ -204,8 +208,11 @@ func (m *Manager) settle(ctx context.Context, name string, step func(string)) er
 			scratch = append(scratch, v.ID)
 		}
 	}
-	err = m.handOver(name, current.Volume, volumeAt(now.App, s.template.DataPath))
-	if err := cmp.Or(err, m.cfg.Scheduler.Volumes().RemoveUnmounted(ctx, scratch)); err != nil {
+	mounted := volumeAt(now.App, s.template.DataPath)
+	if err := m.handOver(name, current.Volume, mounted); err != nil {
+		return err
+	}
+	if err := m.cfg.Scheduler.Volumes().RemoveUnmounted(ctx, scratch); err != nil {
 		return err
 	}
 

@@ -9,7 +9,6 @@
 package volumesnapshots
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -293,7 +292,13 @@ func (k *Keeper) remove(ctx context.Context, group []app.StoredVolume, name stri
 // replaced.
 func (k *Keeper) CloneSnapshot(ctx context.Context, id, name string, key app.VolumeKey) (app.SnapshotSet, error) {
 	v, err := k.volumes.Find(id, app.VolumeKey{})
-	if err := cmp.Or(err, k.CheckEntry(ctx, v.VolumeKey), k.CheckEntry(ctx, key)); err != nil {
+	if err != nil {
+		return app.SnapshotSet{}, err
+	}
+	if err := k.CheckEntry(ctx, v.VolumeKey); err != nil {
+		return app.SnapshotSet{}, err
+	}
+	if err := k.CheckEntry(ctx, key); err != nil {
 		return app.SnapshotSet{}, err
 	}
 
@@ -399,13 +404,13 @@ func (k *Keeper) rollBack(
 		err = k.checkLimit(set, app.SnapshotReplaced)
 	}
 
-	if err == nil {
-		err = k.whileHeld(ctx, set, func() error { return commit(set) })
-	}
-	if err == nil {
-		err = k.awaitRollback(ctx, set)
-	}
 	if err != nil {
+		return app.SnapshotSet{}, err
+	}
+	if err := k.whileHeld(ctx, set, func() error { return commit(set) }); err != nil {
+		return app.SnapshotSet{}, err
+	}
+	if err := k.awaitRollback(ctx, set); err != nil {
 		return app.SnapshotSet{}, err
 	}
 	return setOf(name, set), nil

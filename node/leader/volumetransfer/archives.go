@@ -59,7 +59,8 @@ func (b *Backups) archiveAsPlanned(ctx context.Context, s *source) error {
 		return other.Volume != s.Volume || other.Snapshot != "" || other.ProjectOwned != s.retention.ProjectOwned
 	})
 	for _, old := range s.retention.Surplus(all) {
-		err = cmp.Or(err, b.repos.Remove(ctx, old, false))
+		failure := b.repos.Remove(ctx, old, false)
+		err = cmp.Or(err, failure)
 	}
 	return err
 }

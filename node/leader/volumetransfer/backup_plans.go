@@ -1,8 +1,8 @@
 package volumetransfer
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -24,8 +24,13 @@ const (
 
 // PlanVolume sets when a volume is backed up; an empty Cron removes the plan.
 func (b *Backups) PlanVolume(ctx context.Context, id string, p app.VolumeBackupPlan) error {
-	if err := cmp.Or(b.refuseInFork("", nil, id), b.repos.Ready()); err != nil && p.Cron != "" {
-		return err
+	if p.Cron != "" {
+		if err := b.refuseInFork("", nil, id); err != nil {
+			return err
+		}
+		if err := b.repos.Ready(); err != nil {
+			return err
+		}
 	}
 	return b.vc.volumes.PlanBackups(ctx, id, p)
 }
@@ -35,7 +40,13 @@ func (b *Backups) PlanVolume(ctx context.Context, id string, p app.VolumeBackupP
 func (b *Backups) Plan(ctx context.Context, scope app.BackupScope, p app.VolumeBackupPlan) (err error) {
 	if p.Cron != "" {
 		p, err = volumes.NewBackupPlan(p, time.Now())
-		if err = cmp.Or(err, b.refuseInFork(scope.Project, nil), b.repos.Ready()); err != nil {
+		if err != nil {
+			return err
+		}
+		if err := b.refuseInFork(scope.Project, nil); err != nil {
+			return err
+		}
+		if err := b.repos.Ready(); err != nil {
 			return err
 		}
 	}
@@ -275,7 +286,7 @@ func (b *Backups) backUpVolumes(ctx context.Context, project string) (err error)
 			results[s.Volume] = s.err
 		}
 
-		err = cmp.Or(err, b.vc.volumes.ChangeBackupPlans(keys, func(k app.VolumeKey, p app.VolumeBackupPlan) app.VolumeBackupPlan {
+		err = errors.Join(err, b.vc.volumes.ChangeBackupPlans(keys, func(k app.VolumeKey, p app.VolumeBackupPlan) app.VolumeBackupPlan {
 			return volumes.AfterPlannedBackup(p, results[k], time.Now())
 		}))
 	}

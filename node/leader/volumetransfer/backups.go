@@ -168,7 +168,10 @@ type run struct {
 // even if others fail.
 func (b *Backups) BackUp(ctx context.Context, req api.BackupRequest, progress func(app.VolumeProgress)) error {
 	sources := b.sources(req)
-	if err := cmp.Or(b.refuseInFork(req.Project, req.Apps, req.Volumes...), b.repos.Ready()); err != nil {
+	if err := b.refuseInFork(req.Project, req.Apps, req.Volumes...); err != nil {
+		return err
+	}
+	if err := b.repos.Ready(); err != nil {
 		return err
 	}
 
@@ -379,7 +382,8 @@ func (r run) deleteSurplus(ctx context.Context, s *source) error {
 		return b.Source() != s.Source() || !samePlan || b.At.After(s.At) // if a clock was ahead, the new backup is still kept
 	})
 	for _, old := range s.retention.Surplus(all) {
-		err = cmp.Or(err, r.repos.Remove(ctx, old, false))
+		failure := r.repos.Remove(ctx, old, false)
+		err = cmp.Or(err, failure)
 	}
 	return err
 }

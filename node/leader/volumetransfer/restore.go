@@ -34,7 +34,10 @@ func (b *Backups) restore(
 	var replaced []string
 	for _, backup := range backups {
 		v, err := b.planRestore(backup, req)
-		if err := cmp.Or(err, b.vc.snapshots.CheckEntry(ctx, v.VolumeKey)); err != nil {
+		if err != nil {
+			return result, err
+		}
+		if err := b.vc.snapshots.CheckEntry(ctx, v.VolumeKey); err != nil {
 			return result, err
 		}
 		if slices.ContainsFunc(all, func(o volumes.Restored) bool { return o.VolumeKey == v.VolumeKey }) {

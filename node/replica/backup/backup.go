@@ -123,17 +123,19 @@ func writeTar(
 	}
 
 	t := tar.NewWriter(w)
-	err = addFile(t, backupInfoFile, text)
-	if err == nil {
-		err = addFile(t, storeFile, c.store)
+	if err := addFile(t, backupInfoFile, text); err != nil {
+		return label, err
 	}
-	if err == nil {
-		err = addDir(t, dir)
+	if err := addFile(t, storeFile, c.store); err != nil {
+		return label, err
 	}
-	if err == nil {
-		err = addImages(ctx, t, dir, c.images)
+	if err := addDir(t, dir); err != nil {
+		return label, err
 	}
-	return label, cmp.Or(err, t.Close())
+	if err := addImages(ctx, t, dir, c.images); err != nil {
+		return label, err
+	}
+	return label, t.Close()
 }
 
 // storeSnapshot returns a copy of the store, from the leader if this brain is running

@@ -5,7 +5,6 @@
 package routesync
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -147,8 +146,13 @@ func Open(c Config) (*Sync, error) {
 	if c.Brain != nil {
 		acmeDir = c.Brain.ACMEDir
 		certificate = c.Brain.Certificate
-	} else if err := cmp.Or(rs.dropForeignKeys(c.Cluster), rs.certificate.load()); err != nil {
-		return rs, err
+	} else {
+		if err := rs.dropForeignKeys(c.Cluster); err != nil {
+			return rs, err
+		}
+		if err := rs.certificate.load(); err != nil {
+			return rs, err
+		}
 	}
 	if err := rs.Ingress.Open(acmeDir, certificate, rs.logQueue); err != nil {
 		return rs, err

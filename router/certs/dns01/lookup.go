@@ -58,9 +58,7 @@ func (c Config) locate(ctx context.Context, name string) (place, error) {
 		_, parent, _ := strings.Cut(name, ".")
 		return place{name, cmp.Or(parent, "."), blindTimeout}, nil
 	}
-	if err == nil {
-		err = fmt.Errorf("no zone contains %s", name)
-	}
+	err = cmp.Or(err, fmt.Errorf("no zone contains %s", name))
 	return place{}, fmt.Errorf("%w: set --acme-dns-resolver to a name server that knows the public zone", err)
 }
 

@@ -72,9 +72,10 @@ func (m *machine) diskUsage() (u diskUsage, err error) {
 			psql -U app -Atc "SELECT pg_database_size(current_database()) / 1024"
 			sync -f $PGDATA; set -- $(df -Pk $PGDATA | tail -n 1); echo $3'
 		du -skx $1 || true # files come and go`, m.Data)
-	if err == nil {
-		_, err = fmt.Sscan(printed, &u.dataKB, &u.imageKB, &u.machineKB)
+	if err != nil {
+		return u, err
 	}
+	_, err = fmt.Sscan(printed, &u.dataKB, &u.imageKB, &u.machineKB)
 	return u, err
 }
 

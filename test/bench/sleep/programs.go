@@ -84,9 +84,10 @@ func saveImages(dir, layerFile string) ([]string, error) {
 	img, err := mutate.ConfigFile(empty.Image, &v1.ConfigFile{
 		OS: "linux", Architecture: runtime.GOARCH, RootFS: v1.RootFS{Type: "layers"}, Config: v1.Config{Env: []string{"PATH=/usr/bin:/bin"}},
 	})
-	if err == nil {
-		img, err = mutate.AppendLayers(img, layer)
+	if err != nil {
+		return nil, err
 	}
+	img, err = mutate.AppendLayers(img, layer)
 	if err != nil {
 		return nil, err
 	}
@@ -124,9 +125,10 @@ func saveImage(dir, repository string, img v1.Image, files map[string]string) (s
 	}
 
 	layer, err := lab.Layer(packed.Bytes())
-	if err == nil {
-		img, err = mutate.AppendLayers(img, layer)
+	if err != nil {
+		return "", err
 	}
+	img, err = mutate.AppendLayers(img, layer)
 	if err != nil {
 		return "", err
 	}

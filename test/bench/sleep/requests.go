@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -35,10 +34,10 @@ type tally struct {
 // requests counts the requests that fail around the moment when their app is frozen, or stopped.
 func (m *machine) requests(ctx context.Context, o options, r *result) error {
 	image, err := savePostgres(m.lab.Dir)
-	if err == nil {
-		err = m.Run(m.binary, "push", image)
-	}
 	if err != nil {
+		return err
+	}
+	if err := m.Run(m.binary, "push", image); err != nil {
 		return err
 	}
 
@@ -108,7 +107,10 @@ func (m *machine) race(ctx context.Context, t target, sum *tally) error {
 	var pause time.Duration
 	for began := time.Now(); !isAsleep(dir, v2); pause = time.Since(began) {
 		if !backoff.Sleep(ctx, maxStep) || pause > patience {
-			return cmp.Or(ctx.Err(), fmt.Errorf("%s doesn't fall asleep", t.name))
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			return fmt.Errorf("%s doesn't fall asleep", t.name)
 		}
 	}
 

@@ -45,9 +45,10 @@ func measureFailovers(ctx context.Context, binary string, rounds int) (failoverS
 
 	t, err := startTrio(l, binary, func(name string, args ...string) (*lab.Host, error) {
 		h, err := l.Add(name, "")
-		if err == nil {
-			_, err = h.StartLattice(binary, args...)
+		if err != nil {
+			return h, err
 		}
+		_, err = h.StartLattice(binary, args...)
 		return h, err
 	})
 	if err != nil {
@@ -105,9 +106,10 @@ func startTrio(l *lab.Lab, binary string, start func(name string, args ...string
 		}
 	}
 
-	if err == nil {
-		t.client, err = first.Client()
+	if err != nil {
+		return t, err
 	}
+	t.client, err = first.Client()
 	return t, err
 }
 

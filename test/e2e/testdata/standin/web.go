@@ -35,10 +35,10 @@ func webCommand(f *flag.FlagSet) func() error {
 
 		if *uid != "" {
 			id, err := strconv.Atoi(*uid)
-			if err == nil {
-				err = dropTo(id, *files)
-			}
 			if err != nil {
+				return err
+			}
+			if err := dropTo(id, *files); err != nil {
 				return err
 			}
 		}
