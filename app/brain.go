@@ -73,3 +73,13 @@ type Term struct {
 	// even form a majority, but cells don't follow these brains.
 	Supersedes []string `json:"supersedes,omitempty"`
 }
+
+// LeaderOf returns the leader among brains, or the zero Brain.
+func LeaderOf(all []Brain) Brain {
+	for _, b := range all {
+		if b.Role == BrainLeader {
+			return b
+		}
+	}
+	return Brain{}
+}

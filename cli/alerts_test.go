@@ -13,7 +13,7 @@ import (
 	"lattice/internal/egress"
 	"lattice/internal/keyfile"
 	"lattice/internal/table"
-	"lattice/node/leader/alerts"
+	"lattice/leader/alerts"
 )
 
 // newAlerts returns the alerts of a cluster in which a task has failed. Nothing sends them.

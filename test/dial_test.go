@@ -21,7 +21,7 @@ func mayDial() map[string]string {
 		"internal/netstack": "with the net.Dialer of its caller",
 		"internal/memnet":   "for tests",
 
-		"node/leader/forks/engine.go": "only reaches the API, in memory",
+		"leader/forks/engine.go": "only reaches the API, in memory",
 
 		"cli":               "runs on the user's machine",
 		"api/client":        "to the brain",
@@ -44,7 +44,7 @@ func mayDial() map[string]string {
 		"cells/helper":                    "runs in a container",
 		"node/brain/api_doctor.go":        "to the brain's own router",
 		"node/brain/restore_cluster.go":   "to the former cells, and sends nothing",
-		"node/leader/deploys/child.go":    "to the brain's socket, from a sandbox without a network",
+		"leader/deploys/child.go":         "to the brain's socket, from a sandbox without a network",
 		"node/host/address":               "sends nothing",
 		"node/replica/peer":               "to other brains",
 		"store/etcd/server":               "to the other brains",

@@ -25,6 +25,7 @@ var layers = []string{
 	"cli",
 	"test",
 	"node",
+	"leader",
 	"cloudfoundry",
 	"apply",
 	"diagnose",

@@ -196,20 +196,20 @@ func kindIn(node ast.Node) (prefix, expr string) {
 
 // allRights lists the files that may act with all rights without a user, and why.
 var allRights = map[string]string{
-	"node/leader/deploys/fork.go": "removing a fork ends everybody's deploys to it",
-	"node/leader/forks/create.go": "a fork's apps are copies that package fork has confined, with names that it has chosen",
-	"node/leader/forks/remove.go": "an accepted removal is finished, also if its user leaves",
-	"node/leader/forks/serve.go":  "cleans up after forks that have failed",
+	"leader/deploys/fork.go": "removing a fork ends everybody's deploys to it",
+	"leader/forks/create.go": "a fork's apps are copies that package fork has confined, with names that it has chosen",
+	"leader/forks/remove.go": "an accepted removal is finished, also if its user leaves",
+	"leader/forks/serve.go":  "cleans up after forks that have failed",
 
-	"node/leader/drills/drills.go":   "it lists all drills for alerts, which are filtered by project",
-	"node/leader/drills/run.go":      "a drill that only admins can change belongs to the cluster, like their backup plans",
-	"node/leader/previews/follow.go": "a preview ends with its branch, also if its user has left",
+	"leader/drills/drills.go":   "it lists all drills for alerts, which are filtered by project",
+	"leader/drills/run.go":      "a drill that only admins can change belongs to the cluster, like their backup plans",
+	"leader/previews/follow.go": "a preview ends with its branch, also if its user has left",
 
-	"app/ownership/claim.go":      "it checks names that a project already has, and those of adopted apps",
-	"auth/access/users.go":        "it identifies the admin token",
-	"node/brain/metrics.go":       "the port for metrics shows all projects",
-	"node/leader/deploys/undo.go": "it only brings back what was there before a deploy",
-	"scheduler/hosts.go":          "it judges the names in projects that have no limited editors",
+	"app/ownership/claim.go": "it checks names that a project already has, and those of adopted apps",
+	"auth/access/users.go":   "it identifies the admin token",
+	"node/brain/metrics.go":  "the port for metrics shows all projects",
+	"leader/deploys/undo.go": "it only brings back what was there before a deploy",
+	"scheduler/hosts.go":     "it judges the names in projects that have no limited editors",
 
 	"scheduler/schedulertest/schedulertest.go": "only tests use it",
 }

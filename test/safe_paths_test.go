@@ -60,7 +60,7 @@ func trustedPaths() map[string]string {
 			apply/build_builder.go:languagesIn apply/file_events.go:add apply/watch_rules.go:files`,
 
 		"runs inside of a container, with its rights": `
-			node/leader/deploys/child.go node/leader/deploys/hold.go:digestOfTree
+			leader/deploys/child.go leader/deploys/hold.go:digestOfTree
 			cells/helper internal/tarball/changes.go cells/builder cells/buildcontext/oom.go cells/buildcontext/source.go:WriteResult`,
 
 		"uses the host's configuration, /proc and /sys": `
@@ -77,11 +77,11 @@ func trustedPaths() map[string]string {
 
 		"keeps files under names of its own, in directories that no container has": `
 			internal/atomicfile internal/boltcheck internal/keyfile internal/salvage auth store/volumebackup node/brain node/cell
-			node/replica/backup node/routing/routesync api/downloads logs/drain/set.go node/replica/standby node/leader/history
+			node/replica/backup node/routing/routesync api/downloads logs/drain/set.go node/replica/standby node/history
 			internal/diskspace/remove.go
 			store store/etcd/... cluster events logs registry cloudfoundry/packages.go:receiveBits
 			cells/logship cells/shim cells/volume_files.go cells/agent/record_store.go cells/agent/secrets.go cells/agent/newer_data.go
-			apply/build_services.go:buildFromSource node/leader/deploys/sandbox.go node/replica/state
+			apply/build_services.go:buildFromSource leader/deploys/sandbox.go node/replica/state
 			node/replica/quorum cells/lease
 			cells/containerd/blobs.go cells/containerd/bundled.go cells/containerd/unbundled.go cells/containerd/containerd.go
 			cells/containerd/server.go cells/containerd/shim_pool.go cells/containerd/orphan_shims.go cells/containerd/snapshotter.go

@@ -10,7 +10,7 @@ import (
 	"lattice/diagnose/doctor"
 	"lattice/diagnose/explain"
 	"lattice/internal/egress"
-	"lattice/node/leader/alerts"
+	"lattice/leader/alerts"
 )
 
 // openAlerts loads the alerts and their receivers.

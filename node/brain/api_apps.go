@@ -6,7 +6,7 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/app/buildpacks"
-	"lattice/node/leader/images"
+	"lattice/leader/images"
 	"lattice/router"
 	"lattice/scheduler"
 )

@@ -6,7 +6,7 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/internal/keyfile"
-	"lattice/node/leader/services"
+	"lattice/leader/databases"
 	"lattice/scheduler"
 )
 
@@ -68,7 +68,7 @@ func (s secretsAPI) ServiceContent(name string) ([]byte, error) {
 }
 
 func (l *leader) openServices() (err error) {
-	l.services, err = services.Open(services.Config{
+	l.services, err = databases.Open(databases.Config{
 		Store: l.store, StoreID: l.store.ID(), Scheduler: l.sched, Images: l.images, Secrets: secretsAPI{l.sched, l.store.SecretsKey(), l},
 		Sessions: execAPI{l.broker, l}, CheckEntry: l.checkEntry, Log: l.log.With("part", "services"),
 	})

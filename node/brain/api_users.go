@@ -8,7 +8,7 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/auth/access"
-	"lattice/node/leader/owners"
+	"lattice/leader/owners"
 )
 
 // usersAPI implements server.Users, by extending the directory to handle a user's stored work.

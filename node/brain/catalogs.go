@@ -4,7 +4,7 @@ import (
 	"net/url"
 	"strings"
 
-	"lattice/node/leader/catalogs"
+	"lattice/leader/catalogs"
 )
 
 // openCatalogs loads the catalogues of templates.

@@ -12,7 +12,6 @@ import (
 	"lattice/app"
 	"lattice/cloudfoundry"
 	"lattice/internal/proxybody"
-	"lattice/node/replica/peer"
 )
 
 // changeProject is a cloudfoundry.ProjectChanger.
@@ -49,7 +48,7 @@ const (
 // serveReceptor answers a request that this brain's router got for the Receptor API.
 func (b *brain) serveReceptor(w http.ResponseWriter, r *http.Request, https bool) {
 	all, _ := b.quorum.Brains()
-	to := peer.Leader(all)
+	to := app.LeaderOf(all)
 	if to.Name == "" || to.Name == b.node {
 		b.serveOwnReceptor(w, r, https)
 		return

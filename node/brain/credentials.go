@@ -108,7 +108,7 @@ func (b *brain) enrollAgain(ctx context.Context, csr []byte) ([]byte, error) {
 	}
 
 	all, _ := b.quorum.Brains()
-	to := peer.Leader(all)
+	to := app.LeaderOf(all)
 	if to.Name == "" || to.Name == b.node {
 		return nil, app.ErrNoLeader
 	}

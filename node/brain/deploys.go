@@ -10,7 +10,7 @@ import (
 
 	"lattice/app"
 	"lattice/apply"
-	"lattice/node/leader/deploys"
+	"lattice/leader/deploys"
 )
 
 // openDeploys loads the deploys that the brain has run for users. serveAPI lets new deploys run.

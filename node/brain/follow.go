@@ -8,8 +8,8 @@ import (
 
 	"lattice/app"
 	"lattice/apply"
-	"lattice/node/leader/deploys"
-	"lattice/node/leader/follow"
+	"lattice/leader/deploys"
+	"lattice/leader/follow"
 )
 
 // followTags updates the apps that follow their images until ctx is done.

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"lattice/app"
-	"lattice/node/leader/forks"
+	"lattice/leader/forks"
 )
 
 func (l *leader) openForks() (err error) {

@@ -24,22 +24,22 @@ import (
 	"lattice/exec"
 	"lattice/internal/notify"
 	"lattice/internal/tlsbuffer"
+	"lattice/leader/alerts"
+	"lattice/leader/catalogs"
+	"lattice/leader/databases"
+	"lattice/leader/deploys"
+	"lattice/leader/drills"
+	"lattice/leader/forks"
+	"lattice/leader/images"
+	"lattice/leader/owners"
+	"lattice/leader/previews"
+	"lattice/leader/push"
+	"lattice/leader/repositories"
+	"lattice/leader/volumesnapshots"
+	"lattice/leader/volumetransfer"
 	"lattice/logs/drain"
 	"lattice/node/cell"
 	"lattice/node/config"
-	"lattice/node/leader/alerts"
-	"lattice/node/leader/catalogs"
-	"lattice/node/leader/deploys"
-	"lattice/node/leader/drills"
-	"lattice/node/leader/forks"
-	"lattice/node/leader/images"
-	"lattice/node/leader/owners"
-	"lattice/node/leader/previews"
-	"lattice/node/leader/push"
-	"lattice/node/leader/repositories"
-	"lattice/node/leader/services"
-	"lattice/node/leader/volumesnapshots"
-	"lattice/node/leader/volumetransfer"
 	"lattice/node/replica/quorum"
 	"lattice/node/replica/state"
 	"lattice/node/run"
@@ -101,7 +101,7 @@ type leader struct {
 	repositories *repositories.Set
 	catalogs     *catalogs.Set
 	owners       *owners.Keeper
-	services     *services.Manager
+	services     *databases.Manager
 	forks        *forks.Manager
 	previews     *previews.Set
 	drills       *drills.Set

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/node/leader/metrics"
+	"lattice/leader/metrics"
 	"lattice/router"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"lattice/app"
-	"lattice/node/leader/forks"
+	"lattice/leader/forks"
 )
 
 // The functions in this file ask app.Mounts. They are called below the API, so that SSH, cf and deploys get the same answers.

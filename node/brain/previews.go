@@ -4,8 +4,8 @@ import (
 	"strings"
 
 	"lattice/app"
-	"lattice/node/leader/drills"
-	"lattice/node/leader/previews"
+	"lattice/leader/drills"
+	"lattice/leader/previews"
 )
 
 // openPreviews needs l.forks and l.repositories.

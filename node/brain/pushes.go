@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"lattice/app"
-	"lattice/node/leader/push"
+	"lattice/leader/push"
 )
 
 // newPushes returns the server for git push. It needs l.deploys and l.previews.

@@ -8,7 +8,7 @@ import (
 
 	"lattice/app"
 	"lattice/internal/egress"
-	"lattice/node/leader/repositories"
+	"lattice/leader/repositories"
 )
 
 // openRepositories loads the repositories that projects are deployed from.

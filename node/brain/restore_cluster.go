@@ -15,9 +15,9 @@ import (
 
 	"lattice/app"
 	"lattice/auth"
+	"lattice/leader/deploys"
 	"lattice/node/cell"
 	"lattice/node/config"
-	"lattice/node/leader/deploys"
 	"lattice/node/replica/backup"
 	"lattice/node/replica/state"
 	"lattice/store"

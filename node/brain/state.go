@@ -274,7 +274,7 @@ func (b *brain) followCopy(ctx context.Context) error {
 		}()
 
 		retry.Reset()
-		for leader := peer.Leader(all); leader.Name != "" && leader.Name != b.node; {
+		for leader := app.LeaderOf(all); leader.Name != "" && leader.Name != b.node; {
 			if err := b.fetchCopy(view, leader); err == nil {
 				retry.Reset()
 			} else if view.Err() == nil {

@@ -9,7 +9,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
-	"lattice/node/leader/volumetransfer"
+	"lattice/leader/volumetransfer"
 	"lattice/node/replica/backup"
 	"lattice/store/volumebackup"
 )

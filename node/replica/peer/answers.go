@@ -60,7 +60,7 @@ func whyNoLeader(self string, all []app.Brain) string {
 		}
 	}
 
-	switch leader := Leader(all); {
+	switch leader := app.LeaderOf(all); {
 	case leader.Name == self:
 		return fmt.Sprintf("the brain %s is just beginning or ending its term as the leader: try again, and if this persists, read its log", self)
 	case leader.Name != "":

@@ -176,7 +176,7 @@ func (p *Ports) Run(ctx context.Context) error {
 // look replaces the view if another brain leads, and returns when to look again.
 func (p *Ports) look(ctx context.Context) (changed, announced <-chan struct{}) {
 	all, changed := p.cfg.Brains()
-	leader := Leader(all)
+	leader := app.LeaderOf(all)
 	old := p.view.Load()
 
 	if leader.Name == "" && p.cfg.Announced != nil {
@@ -206,16 +206,6 @@ func leaderByGossip(self, announced string, all []app.Brain) app.Brain {
 		return app.Brain{}
 	}
 	return all[i]
-}
-
-// Leader returns the leader among brains, or the zero Brain.
-func Leader(all []app.Brain) app.Brain {
-	for _, b := range all {
-		if b.Role == app.BrainLeader {
-			return b
-		}
-	}
-	return app.Brain{}
 }
 
 // serveHTTP returns a part that serves h on the connections from a channel.

@@ -79,7 +79,7 @@ func (c *Copier) Run(ctx context.Context) error {
 	stop := func() {}
 	for {
 		all, changed := c.Brains()
-		if now := peer.Leader(all); now.Name != from.Name || now.API != from.API {
+		if now := app.LeaderOf(all); now.Name != from.Name || now.API != from.API {
 			stop()
 			following.Wait()
 			from = now

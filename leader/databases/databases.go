@@ -1,0 +1,379 @@
+// Package databases creates, upgrades and removes managed databases, from the templates in apply/database.
+// Each is an ordinary app with a volume, and an app.Service with the same name. Nothing here runs unless a user has asked for it.
+//
+// record.go has what is stored and the pure decisions, and upgrade.go the change to another major version.
+package databases
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"lattice/api"
+	"lattice/api/server"
+	"lattice/app"
+	"lattice/apply/database"
+	"lattice/internal/table"
+	"lattice/leader/images"
+	"lattice/scheduler"
+)
+
+const recordKind = "managed-services"
+
+// maxRecords limits the databases of a project, including those that were removed without their data.
+const maxRecords = 500
+
+// Config has the parts of the leader that a Manager uses. All are required.
+type Config struct {
+	Store     table.Store
+	StoreID   string // changes when the store is restored from a backup
+	Scheduler *scheduler.Scheduler
+	Images    *images.Images
+	Secrets   server.Secrets
+	Sessions  server.ExecSessions
+	Log       *slog.Logger
+
+	// CheckEntry returns an error unless the principal of ctx may run code in an app.
+	CheckEntry func(ctx context.Context, name string, a app.App) error
+}
+
+// A Manager implements server.Services, and is safe for concurrent use.
+type Manager struct {
+	cfg       Config
+	records   *table.Table[record] // by the service's unique name
+	busy      sync.Map             // the names of the services that are being changed
+	unsettled chan struct{}        // wakes Run
+}
+
+// Open loads the records, and starts nothing.
+func Open(cfg Config) (*Manager, error) {
+	records, err := table.Open[record](cfg.Store, recordKind)
+	return &Manager{cfg: cfg, records: records, unsettled: make(chan struct{}, 1)}, err
+}
+
+// Templates implements server.Services.
+func (m *Manager) Templates() (all []app.ServiceTemplate) {
+	for _, t := range database.Templates() {
+		all = append(all, t.ServiceTemplate)
+	}
+	return all
+}
+
+// Create implements server.Services. It stores the record, the app and the credentials in that order, and completes an
+// earlier call that was interrupted.
+func (m *Manager) Create(ctx context.Context, name string, r api.ServiceRequest, check server.AppCheck) error {
+	t, err := database.Find(r.Template)
+	if err != nil {
+		return err
+	}
+	unlock, err := m.lock(name)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+
+	now, _ := m.cfg.Scheduler.Status(name) // usually there is none
+	switch _, missing := m.cfg.Scheduler.NewestSecret(app.ServiceSecret(name)); {
+	case missing == nil:
+		return fmt.Errorf("service %s %w", name, app.ErrExists)
+	case now.App.Image != "" && now.App.ServiceTemplate != t.Name:
+		return fmt.Errorf("an app called %s %w: choose another name for the database", name, app.ErrExists)
+	}
+
+	rec, err := m.recordFor(name, r.DisplayName, t)
+	if err != nil {
+		return err
+	}
+	service, err := t.Service(name, rec.Variables)
+	service.DisplayName = r.DisplayName
+	service.Tags = append(service.Tags, r.Tags...)
+	if err != nil {
+		return err
+	}
+	if err := service.Validate(); err != nil {
+		return err
+	}
+
+	isNew := !now.App.IsService()
+	if isNew {
+		if err := m.createApp(ctx, name, t, rec, r, check); err != nil {
+			return err
+		}
+	}
+
+	content, _ := json.Marshal(service.ServiceSpec) // Validate has tried it
+	_, err = m.cfg.Secrets.SetSecret(ctx, app.ServiceSecret(name), content, false)
+	if err != nil && isNew {
+		err = errors.Join(err, m.cfg.Scheduler.Remove(ctx, name, false))
+	}
+	return err
+}
+
+// recordFor returns the record for a new service. A service that was removed gets its data and its password back.
+func (m *Manager) recordFor(name, displayName string, t *database.Template) (rec record, err error) {
+	rec, _ = m.records.Get(name)
+	volumes := m.volumesOf(name)
+	hasData := slices.ContainsFunc(rec.Versions, func(v version) bool { return volumes[v.Volume].ID != "" })
+	switch {
+	case hasData && displayName != "" && !strings.EqualFold(displayName, cmp.Or(rec.LastName, displayName)):
+		return rec, fmt.Errorf("the data of %s %w under the name %s: choose another name", rec.LastName, app.ErrExists, name)
+	case hasData && rec.Template != t.Name:
+		return rec, app.Conflict("%s still has the data of a %s database: choose another name, or delete the data with "+
+			"'ltc service remove %[1]s --delete-data'", name, rec.Template)
+	case rec.Template == "" && m.countRecords(app.ProjectOf(name)) >= maxRecords:
+		return rec, app.Conflict("the project has %d databases, including removed ones, which is the limit: "+
+			"run 'ltc service remove NAME --delete-data' for those that you no longer need", maxRecords)
+	case rec.Template != t.Name:
+		rec = record{Template: t.Name}
+		rec.Versions = []version{{ServiceVersion: app.ServiceVersion{Volume: rec.freeVolume("data", volumes)}}}
+	}
+
+	if current := rec.Versions[0].Volume; volumes[current].ID == "" { // any version will do
+		rec = rec.withCurrent(version{ServiceVersion: app.ServiceVersion{Volume: current, Image: t.Image}})
+	}
+	rec.Variables, err = t.Generate(rec.Variables)
+	return rec, err
+}
+
+func (m *Manager) countRecords(project string) (n int) {
+	for name := range m.records.Each {
+		if app.ProjectOf(name) == project {
+			n++
+		}
+	}
+	return n
+}
+
+func (m *Manager) createApp(
+	ctx context.Context, name string, t *database.Template, rec record, r api.ServiceRequest, check server.AppCheck,
+) error {
+	wanted := rec.Versions[0].ServiceVersion
+	wanted.Image = database.ChooseImage(wanted.Image, r.Image)
+	a, err := t.App(ctx, name, wanted, rec.Variables)
+	if err != nil {
+		return err
+	}
+
+	a.MemoryMB = r.MemoryMB
+	if m.cfg.Scheduler.Project(app.ProjectOf(name)).Quota.MemoryMB != nil {
+		a.MemoryMB = cmp.Or(r.MemoryMB, t.QuotaMemoryMB)
+	}
+	if err := check(app.App{}, a); err != nil {
+		return err
+	}
+
+	a, major, err := m.resolve(ctx, t, a)
+	if err != nil {
+		return err
+	}
+	if wanted.Major != "" && wanted.Major != major {
+		return app.Conflict("%s still has the data of %s %s, which %s can't use: create it with an image of that version and then upgrade it, "+
+			"or delete the data with 'ltc service remove %[1]s --delete-data'", name, t.Name, wanted.Major, a.Image)
+	}
+
+	wanted.Major = major
+	_, existed := m.records.Get(name)
+	if err := m.records.Put(name, rec.withCurrent(pinned(wanted, a))); err != nil {
+		return err
+	}
+	if _, err = m.cfg.Scheduler.Create(ctx, a); err != nil && !existed {
+		_ = m.records.Delete(name) // a record without data does no harm
+	}
+	return err
+}
+
+// resolve pins the image of a, and returns the engine's major version in it.
+func (m *Manager) resolve(ctx context.Context, t *database.Template, a app.App) (_ app.App, major string, err error) {
+	if a, _, err = m.cfg.Images.Pin(ctx, images.OwnerApp+a.Name, a); err != nil { // unused logins are pruned
+		return a, "", err
+	}
+	if a, err = m.cfg.Images.WithConfig(ctx, a); err != nil {
+		return a, "", err
+	}
+	major, err = m.majorOf(ctx, t, a)
+	return a, major, err
+}
+
+func (m *Manager) majorOf(ctx context.Context, t *database.Template, a app.App) (string, error) {
+	config, err := m.cfg.Images.ConfigOf(ctx, a)
+	image := database.Image{Name: a.Image, Env: config.Env}
+	if other := database.ForImage(image); other != nil && other != t {
+		return "", app.Invalid("the image %s has %s, but %s is a %s database: choose another image", a.Image, other.Name, a.Name, t.Name)
+	}
+	return t.Major(image), err
+}
+
+// Remove implements server.Services.
+func (m *Manager) Remove(ctx context.Context, name string, deleteData bool) error {
+	unlock, err := m.lock(name)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+
+	rec, hasRecord := m.records.Get(name)
+	now, _ := m.cfg.Scheduler.Status(name) // there may be none
+	isLeftOver := hasRecord && deleteData && now.App.Image == ""
+	service := app.Service{Name: name}
+	if content, err := m.cfg.Secrets.ServiceContent(name); err == nil && json.Unmarshal(content, &service.ServiceSpec) == nil {
+		rec.LastName = service.InstanceName()
+	}
+
+	err = m.cfg.Secrets.RemoveSecret(ctx, app.ServiceSecret(name))
+	if isManaged := now.App.IsService() || isLeftOver; !isManaged || (err != nil && !errors.Is(err, app.ErrNotFound)) {
+		return err
+	}
+
+	if t, err := database.Find(rec.Template); err == nil {
+		rec = rec.following(t, now.App)
+		if deleteData {
+			rec.Bindings = nil
+		}
+		if err := m.records.Put(name, rec); err != nil {
+			return err
+		}
+	}
+	if now.App.IsService() {
+		if err := m.cfg.Scheduler.Remove(ctx, name, false); err != nil {
+			return err
+		}
+	}
+	if !deleteData {
+		return nil
+	}
+	return m.deleteData(ctx, name, rec)
+}
+
+// deleteData deletes the volumes of a removed service, and none that an earlier app with its name has left.
+func (m *Manager) deleteData(ctx context.Context, name string, rec record) error {
+	var ids []string
+	hasBackups := false
+	for _, v := range m.volumesOf(name) {
+		key := v.VolumeKey
+		if v.Replaced != nil {
+			key = v.Replaced.Volume
+		}
+
+		isScratch := rec.Change != nil && slices.Contains(rec.Change.Scratch, v.Name)
+		if isScratch || slices.ContainsFunc(rec.Versions, func(o version) bool { return o.Key(name) == key }) {
+			ids = append(ids, v.ID)
+			hasBackups = hasBackups || !v.LastBackup.IsZero()
+		}
+	}
+
+	if err := m.cfg.Scheduler.Volumes().RemoveUnmounted(ctx, ids); err != nil || hasBackups { // backups still need the password
+		return err
+	}
+	return m.records.Delete(name)
+}
+
+// CheckUpdate returns an error if a user's update would separate a managed service from its data. next has its image
+// pinned, unless that is unchanged.
+func (m *Manager) CheckUpdate(ctx context.Context, now, next app.App) error {
+	if !now.IsService() {
+		return nil
+	}
+
+	s, err := m.load(now.Name)
+	switch {
+	case err != nil:
+		return err
+	case s.Change != nil && !next.Inherit(now).Spec.Equal(now.Spec) && m.isBusy(now.Name):
+		return errBusy(now.Name)
+	case next.Compose || next.ApplySet != "":
+		return app.ServiceNameTaken(now.Name)
+	case volumeAt(next, s.template.DataPath) != volumeAt(now, s.template.DataPath):
+		return app.Invalid("%s is a database, and needs its volume at %s: 'ltc service import %[1]s FILE' replaces its data",
+			now.Name, s.template.DataPath)
+	case next.Image == now.Image && cmp.Or(next.Digest, now.Digest) == now.Digest:
+		return nil
+	}
+
+	major, err := m.majorOf(ctx, s.template, next)
+	if was := s.Versions[0].Major; err == nil && major != was {
+		return app.Invalid("%s isn't the major version that wrote the data of %s (%s): "+
+			"'ltc service upgrade %[2]s %[1]s' converts the data, and keeps the original", next.Image, now.Name, cmp.Or(was, "unknown"))
+	}
+	return err
+}
+
+// Server implements server.Services.
+func (m *Manager) Server(name string) *app.ServiceServer {
+	s, err := m.load(name)
+	if err != nil {
+		return nil
+	}
+
+	server := &app.ServiceServer{ServiceVersion: s.Versions[0].ServiceVersion, State: s.status.ServerState()}
+	if s.Change != nil {
+		server.State = "upgrading"
+	}
+	for _, client := range slices.Sorted(maps.Keys(s.Bindings)) {
+		if now, _ := m.cfg.Scheduler.Status(client); now.App.Image == "" {
+			server.Awaited = append(server.Awaited, client)
+		}
+	}
+	if len(s.Versions) > 1 {
+		for _, v := range s.kept(m.volumesOf(name)) {
+			server.Kept = append(server.Kept, v.ServiceVersion)
+		}
+	}
+	return server
+}
+
+// A service is a managed service at one moment.
+type service struct {
+	record
+	template *database.Template
+	status   app.Status
+}
+
+func (m *Manager) load(name string) (s service, err error) {
+	if s.status, err = m.cfg.Scheduler.Status(name); err != nil || s.status.App.Image == "" {
+		return s, fmt.Errorf("database %.200q %w", name, app.ErrNotFound)
+	}
+
+	rec, exists := m.records.Get(name)
+	if !exists || !s.status.App.IsService() {
+		return s, app.Invalid("%s isn't a database that Lattice manages: to change its major version, run 'ltc service dump %[1]s FILE', "+
+			"deploy the new image with a new volume, and run 'ltc service import %[1]s FILE'", name)
+	}
+	if s.template, err = database.Find(rec.Template); err == nil {
+		s.record = rec.inStore(m.cfg.StoreID).following(s.template, s.status.App)
+	}
+	return s, err
+}
+
+// volumesOf returns the volumes of a service's app by name, also after the app was removed.
+func (m *Manager) volumesOf(name string) map[string]app.VolumeStatus {
+	all := map[string]app.VolumeStatus{}
+	for _, v := range m.cfg.Scheduler.Volumes().List() {
+		if v.App == name && v.Index == 0 && !v.Removing && v.State != app.VolumeSpare {
+			all[v.Name] = v
+		}
+	}
+	return all
+}
+
+func (m *Manager) lock(name string) (unlock func(), err error) {
+	if _, isBusy := m.busy.LoadOrStore(name, true); isBusy {
+		return nil, errBusy(name)
+	}
+	return func() { m.busy.Delete(name) }, nil
+}
+
+func (m *Manager) isBusy(name string) bool {
+	_, isBusy := m.busy.Load(name)
+	return isBusy
+}
+
+func errBusy(name string) error {
+	return app.Conflict("the database %s is being changed: try again when 'ltc service show %[1]s' says that it's ready", name)
+}

@@ -1,0 +1,344 @@
+package databases
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"lattice/api/server"
+	"lattice/app"
+	"lattice/app/sessions"
+	"lattice/apply/database"
+	"lattice/internal/backoff"
+	"lattice/operations"
+)
+
+// An upgrade is three ordinary updates of the app:
+//
+//  1. The old version restarts without clients, and dumps everything to a temporary volume.
+//  2. The new version starts without clients on a new volume, and loads the dump.
+//  3. settle lets the clients back in.
+//
+// The new version only becomes the record's current one after step 2, so step 3 also undoes an upgrade that has failed,
+// was cancelled, or was left by another leader. Only the old version ever mounts the old volume.
+
+const (
+	pollInterval  = 200 * time.Millisecond
+	startLimit    = 15 * time.Minute // for one update of the app, including the pull
+	retryInterval = time.Minute
+)
+
+// Upgrade implements server.Services.
+func (m *Manager) Upgrade(ctx context.Context, name, image string, check server.AppCheck, step func(string)) error {
+	return m.changeVersion(ctx, name, func(s service) error {
+		if s.Change != nil {
+			return errBusy(name)
+		}
+		if state := s.status.ServerState(); state != "ready" {
+			return app.Conflict("%s is %s, and has to be running for an upgrade: see 'ltc status %[1]s'", name, state)
+		}
+
+		next := s.status.App
+		next.Image = database.ChooseImage(next.Image, image)
+		if err := check(s.status.App, next); err != nil {
+			return err
+		}
+		next, major, err := m.resolve(ctx, s.template, next)
+		if err != nil {
+			return err
+		}
+		if major == "" && s.Versions[0].Major != "" {
+			return app.Invalid("%s doesn't say which version of %s it has: use an image that is based on the official one", next.Image, s.Template)
+		}
+		if next.Image == s.status.App.Image && major == s.Versions[0].Major {
+			return app.Invalid("%s already runs %s: 'ltc update %[1]s --pull' gets its newest minor version", name, next.Image)
+		}
+
+		failure := m.transfer(ctx, s, pinned(app.ServiceVersion{Major: major}, next), step)
+		if failure != nil {
+			step("That has failed, so the upgrade is being undone")
+		}
+		err = m.settle(operations.ForUndo(ctx), name, step)
+		switch {
+		case failure != nil && err != nil:
+			return app.Conflict("the upgrade failed: %v\nThe data is unchanged, but %s isn't running again yet: %v", failure, name, err)
+		case failure != nil:
+			return app.Conflict("the upgrade failed, so %s runs %s on its unchanged data: %v", name, s.Versions[0].Image, failure)
+		case err != nil:
+			return app.Conflict("the data was converted, but %v: 'ltc service rollback %s' returns to the old version", err, name)
+		}
+		return nil
+	})
+}
+
+// RollBack implements server.Services.
+func (m *Manager) RollBack(ctx context.Context, name string, step func(string)) error {
+	return m.changeVersion(ctx, name, func(s service) error {
+		if s.Change != nil && s.Change.From == s.Versions[0].Volume { // it's on its way back already
+			return errBusy(name)
+		}
+
+		volumes := m.volumesOf(name)
+		kept := s.kept(volumes)
+		if len(kept) == 0 {
+			return app.Invalid("%s has no data from before an upgrade: 'ltc service import %[1]s --undo' undoes an import, "+
+				"and 'ltc volume snapshots %[1]s' lists its snapshots", name)
+		}
+		if v := volumes[kept[0].Volume]; v.IsLost() {
+			return app.Conflict("volume %s is unavailable on cell %s: try again when it's back", v.VolumeKey, v.Cell)
+		}
+
+		s.Change = cmp.Or(s.Change, &change{From: s.Versions[0].Volume, Args: s.status.App.Args})
+		if err := m.cfg.Images.CheckKept(ctx, serving(s.template, s.status.App, kept[0], s.Change)); err != nil {
+			return err
+		}
+		if err := m.save(name, s.withCurrent(kept[0])); err != nil {
+			return err
+		}
+		if err := m.settle(ctx, name, step); err != nil {
+			return app.Conflict("the rollback of %s failed, and all its data is kept: %v", name, err)
+		}
+		return nil
+	})
+}
+
+// changeVersion calls do with a locked service that the user may change. Run settles whatever do leaves unfinished.
+func (m *Manager) changeVersion(ctx context.Context, name string, do func(service) error) error {
+	unlock, err := m.lock(name)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		unlock()
+		if ctx.Err() != nil {
+			m.wake()
+		}
+	}()
+
+	s, err := m.load(name)
+	if err != nil {
+		return err
+	}
+	if err := m.cfg.CheckEntry(ctx, name, s.status.App); err != nil {
+		return err
+	}
+	return do(s)
+}
+
+// transfer copies the data to a new volume for the version to, which then becomes the current one.
+func (m *Manager) transfer(ctx context.Context, s service, to version, step func(string)) error {
+	name, from := s.status.App.Name, s.Versions[0]
+	volumes := m.volumesOf(name)
+	to.Volume = s.freeVolume("data", volumes)
+	c := &change{From: from.Volume, Args: s.status.App.Args, To: to, StoreID: m.cfg.StoreID}
+	c.Scratch = []string{s.freeVolume("upgrade", volumes), to.Volume}
+
+	withAll := transferring(s.template, s.status.App, from, c)
+	withAll.Volumes = append(withAll.Volumes, app.Volume{Source: to.Volume, Path: app.UpgradeDir + "-new"})
+	withAll.VolumeSettings = maps.Collect(maps.All(withAll.VolumeSettings))
+	withAll.VolumeSettings[to.Volume] = volumes[from.Volume].Settings // so that it has its limit and copies from the start
+	if _, err := m.cfg.Scheduler.DryRunUpdate(ctx, withAll, app.RolloutOptions{}); err != nil {
+		return fmt.Errorf("it needs two more volumes: %w", err)
+	}
+
+	s.Change = c
+	if err := m.save(name, s.record); err != nil {
+		return err
+	}
+
+	step("Restarting " + from.Image + " without clients")
+	db, err := m.start(ctx, name, func(a app.App) app.App { return transferring(s.template, a, from, c) })
+	if err != nil {
+		return err
+	}
+	step("Dumping the data")
+	db.Note = step
+	if err := db.Export(ctx, app.UpgradeDir); err != nil {
+		return fmt.Errorf("dump the data: %w", err)
+	}
+
+	step("Starting " + to.Image + " on a new volume")
+	db, err = m.start(ctx, name, func(a app.App) app.App {
+		a = transferring(s.template, a, to, c)
+		a.VolumeSettings = withAll.VolumeSettings
+		return a
+	})
+	if err != nil {
+		return err
+	}
+	step("Loading the data")
+	if err := db.Load(ctx, app.UpgradeDir); err != nil {
+		return fmt.Errorf("load the data into %s: %w", to.Image, err)
+	}
+
+	s.Change = &change{From: c.From, Args: c.Args, Scratch: c.Scratch[:1]}
+	return m.save(name, s.withCurrent(to))
+}
+
+// settle ends the change of a locked service, if there is one: the app serves the record's current version, or else
+// the one that the scheduler has gone back to.
+func (m *Manager) settle(ctx context.Context, name string, step func(string)) error {
+	s, err := m.load(name)
+	if err := cmp.Or(err, ctx.Err()); err != nil || s.Change == nil {
+		return err
+	}
+
+	current := s.Versions[0]
+	if err := m.handOver(name, s.Change.From, current.Volume); err != nil {
+		return err
+	}
+	step("Starting " + current.Image + " for its clients")
+	_, failure := m.start(ctx, name, func(a app.App) app.App { return serving(s.template, a, current, s.Change) })
+
+	now, err := m.cfg.Scheduler.Status(name)
+	mayGoBack := now.App.Rollout != nil && !now.App.Rollout.Ended() && now.App.DesiredInstances() > 0
+	if err != nil || ctx.Err() != nil || mayGoBack || now.App.IsUpgrading() {
+		busy := errBusy(name)
+		return cmp.Or(err, failure, busy)
+	}
+
+	var scratch []string
+	for volume, v := range m.volumesOf(name) {
+		if slices.Contains(s.Change.Scratch, volume) {
+			scratch = append(scratch, v.ID)
+		}
+	}
+	mounted := volumeAt(now.App, s.template.DataPath)
+	if err := m.handOver(name, current.Volume, mounted); err != nil {
+		return err
+	}
+	if err := m.cfg.Scheduler.Volumes().RemoveUnmounted(ctx, scratch); err != nil {
+		return err
+	}
+
+	s.Change = nil
+	if errors.Is(failure, errStopped) {
+		failure = nil
+	}
+	return cmp.Or(m.save(name, s.following(s.template, now.App)), failure)
+}
+
+func (m *Manager) handOver(name, from, to string) error {
+	return m.cfg.Scheduler.Volumes().HandOverProtection(app.VolumeKey{App: name, Name: from}, app.VolumeKey{App: name, Name: to})
+}
+
+var errStopped = errors.New("the database was stopped")
+
+// start updates the app of a service, and waits until its rollout has succeeded.
+func (m *Manager) start(ctx context.Context, name string, edit func(app.App) app.App) (*database.Server, error) {
+	s, err := m.load(name)
+	if err != nil {
+		return nil, err
+	}
+	a, err := m.cfg.Scheduler.Update(ctx, edit(s.status.App), app.RolloutOptions{Strategy: app.Recreate})
+	if err != nil {
+		return nil, err
+	}
+
+	ctx, cancel := context.WithTimeoutCause(ctx, startLimit, fmt.Errorf("%s wasn't ready after %v", a.Image, startLimit))
+	defer cancel()
+	for backoff.Sleep(ctx, pollInterval) {
+		now, err := m.cfg.Scheduler.Status(name)
+		if err != nil {
+			return nil, err
+		}
+		in, err := readyInstance(now, a)
+		if err != nil {
+			return nil, err
+		}
+		if in == nil {
+			continue
+		}
+
+		open := func(ctx context.Context, r sessions.Request) (sessions.Conn, error) {
+			return m.cfg.Sessions.Open(ctx, ctx, sessions.Spec{Actor: app.ActorFromContext(ctx), Target: *in, Request: r})
+		}
+		return &database.Server{App: a, Template: s.template, Open: open}, nil
+	}
+	return nil, context.Cause(ctx)
+}
+
+// readyInstance returns the instance that runs the revision of a, nil if that takes longer, or why there won't be one.
+func readyInstance(now app.Status, a app.App) (*app.Instance, error) {
+	r := now.App.Rollout
+	switch {
+	case r != nil && r.To == a.Revision && r.State == app.RolloutFailed:
+		return nil, fmt.Errorf("%s didn't start: %s", a.Image, r.Reason)
+	case now.App.Revision != a.Revision:
+		return nil, errors.New("the app was changed in the meantime")
+	case now.App.DesiredInstances() == 0:
+		return nil, errStopped
+	case r != nil && !r.Ended(), slices.ContainsFunc(now.Instances, app.Instance.Leaving):
+		return nil, nil
+	}
+
+	for _, in := range now.Instances {
+		switch {
+		case !in.IsCurrent(a):
+		case in.Ready():
+			return &in, nil
+		case in.Crashes >= app.CrashLoop, in.Cause == app.CauseDataChanged:
+			return nil, fmt.Errorf("%s doesn't start (%s), and 'ltc explain %s' says more", a.Image, in.Reason, a.Name)
+		}
+	}
+	return nil, nil
+}
+
+// save stores the versions and the change of a locked service. Its bindings may have changed meanwhile.
+func (m *Manager) save(name string, rec record) error {
+	return m.records.Change(func(changes map[string]*record) error {
+		stored, _ := m.records.Get(name)
+		rec.Bindings = stored.Bindings
+		changes[name] = &rec
+		return nil
+	})
+}
+
+func (m *Manager) wake() {
+	select {
+	case m.unsettled <- struct{}{}:
+	default:
+	}
+}
+
+// Run settles the changes that were interrupted, until ctx ends.
+func (m *Manager) Run(ctx context.Context) error {
+	var settling sync.WaitGroup
+	defer settling.Wait()
+
+	for {
+		for name, rec := range m.records.All() {
+			if rec.Change != nil {
+				settling.Go(func() { m.settleUnattended(ctx, name) })
+			}
+		}
+
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-m.unsettled:
+		case <-time.After(retryInterval):
+		}
+	}
+}
+
+func (m *Manager) settleUnattended(ctx context.Context, name string) {
+	if _, err := m.load(name); err != nil { // it was removed
+		return
+	}
+	unlock, err := m.lock(name)
+	if err != nil {
+		return
+	}
+	defer unlock()
+
+	ctx = app.WithPrincipal(ctx, app.ProjectPrincipal(app.ProjectOf(name)))
+	if err := m.settle(ctx, name, func(string) {}); err != nil && ctx.Err() == nil {
+		m.cfg.Log.Warn("can't restart a database after its upgrade", "app", name, "err", err)
+	}
+}

@@ -1,0 +1,298 @@
+// Package push deploys the commits that users send with 'git push'. Git's own receive-pack speaks the protocol, and a
+// pre-receive hook waits for the deploy, so that a failed deploy fails the push.
+//
+// A repository is only a cache, which saves sending the whole history each time. The store says which commit is
+// deployed, and a repository that disagrees is dropped, so a failover needs no copy of the repository. Start reading at
+// Server.Serve.
+package push
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"lattice/app"
+	"lattice/exec/sshd"
+	"lattice/internal/diskspace"
+	"lattice/internal/git"
+	"lattice/internal/ratelimit"
+	"lattice/leader/deploys"
+	"lattice/leader/previews"
+)
+
+const (
+	maxPushBytes    = 1 << 30
+	maxPerUser      = 4 // runs of git at a time; more wait
+	transferTimeout = 15 * time.Minute
+)
+
+// Config configures a Server. All fields are required.
+type Config struct {
+	Dir      string // holds the repositories; created by the first push
+	Deploys  *deploys.Runner
+	Previews *previews.Set
+	Disk     *diskspace.Keeper
+
+	HasApps   func(project, name string) bool // whether a project has an app, or a set of apps, with this name
+	IsProject func(name string) bool          // whether a project is in use
+
+	Emit func(app.Event)
+	Log  *slog.Logger
+}
+
+// A Server serves Git clients. All methods may be called concurrently.
+type Server struct {
+	cfg     Config
+	locks   ratelimit.Slots[target]
+	perUser ratelimit.Slots[string]
+	empty   sync.Mutex // held while the empty repository is created
+
+	previewPushes ratelimit.Slots[string] // by user
+	oldCopies     sync.Once
+}
+
+// New returns a Server.
+func New(cfg Config) *Server {
+	s := &Server{cfg: cfg, locks: ratelimit.Slots[target]{PerKey: 1}, perUser: ratelimit.Slots[string]{PerKey: maxPerUser}}
+	s.previewPushes.PerKey = maxPreviewPushes
+	return s
+}
+
+// A call is a session whose repository the user has access to.
+type call struct {
+	sshd.GitSession
+	target
+	allowed []string // the target's projects to which the user may deploy; never empty
+}
+
+// Serve serves a push or a fetch. If ctx ends during a deploy, the deploy is cancelled. The error is for the user. A
+// push that is refused through Git's protocol, such as for a failed deploy, returns nil.
+func (s *Server) Serve(ctx context.Context, session sshd.GitSession) error {
+	c, err := s.newCall(session)
+	if errors.Is(err, app.ErrForbidden) {
+		return fmt.Errorf("%w\nTo deploy to one of your projects, end the remote's URL with /PROJECT or /PROJECT/NAME", err)
+	}
+	if err != nil {
+		return err
+	}
+	if err := git.Installed(); err != nil {
+		return err
+	}
+
+	release, err := s.perUser.Acquire(ctx, app.UserOf(c.User))
+	if err != nil {
+		return err
+	}
+	if !c.Push {
+		defer release()
+		return s.fetch(ctx, c)
+	}
+
+	var work previewWork
+	err = s.push(ctx, c, &work)
+	release()
+	if work.repo.Dir == "" {
+		return err
+	}
+
+	defer s.removeCopy(work.repo.Dir)
+	if err != nil {
+		return err
+	}
+	return s.deployPreviews(ctx, c, work)
+}
+
+// newCall returns an ErrForbidden unless the user may deploy to one of the target's projects.
+func (s *Server) newCall(session sshd.GitSession) (call, error) {
+	t, err := parseTarget(session.Repository)
+	if err != nil {
+		return call{}, err
+	}
+
+	c := call{GitSession: session, target: t}
+	for _, project := range t.projects() {
+		if refusal := s.cfg.Deploys.Check(c.User, project); refusal == nil {
+			c.allowed = append(c.allowed, project)
+		} else {
+			err = cmp.Or(err, refusal)
+		}
+	}
+	if len(c.allowed) == 0 {
+		return call{}, err
+	}
+	return c, nil
+}
+
+// request returns a deploy without its files. lastProject is where the target is deployed, if it is.
+func (s *Server) request(c call, lastProject string, compose bool) deploys.Request {
+	for _, project := range c.allowed {
+		if lastProject == "" && s.cfg.HasApps(project, c.name) { // from ltc, or from a deploy that is no longer listed
+			lastProject = project
+		}
+	}
+
+	project := c.chooseProject(c.allowed, lastProject, compose, s.cfg.IsProject(c.name))
+	return deploys.Request{Project: project, Name: c.name, User: c.User, Trigger: app.TriggerPush, Prune: true, Repository: c.target.String()}
+}
+
+// fetch serves 'git fetch', 'git clone' and 'git ls-remote'.
+func (s *Server) fetch(ctx context.Context, c call) (err error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, transferTimeout, fmt.Errorf("the fetch took more than %v", transferTimeout))
+	defer cancel()
+
+	repo := git.Repo{Dir: s.dir(c.target)}
+	if last := s.deployed(c.target, c.allowed); !s.isCurrent(ctx, c.target, last.Commit) {
+		if last.Commit != "" {
+			fmt.Fprintf(c.Stderr, "Commit %s is deployed, but this brain has no copy of it until the next push.\n", app.ShortCommit(last.Commit))
+		}
+		if repo, err = s.emptyRepository(ctx); err != nil {
+			return err
+		}
+	}
+	return runGit(ctx, repo, git.Command{Args: []string{"upload-pack", "."}, Stdin: c.Stdin, Stdout: c.Stdout})
+}
+
+// emptyRepository returns the repository that stands in for repositories that this brain doesn't have.
+func (s *Server) emptyRepository(ctx context.Context) (git.Repo, error) {
+	s.empty.Lock()
+	defer s.empty.Unlock()
+	return git.Init(ctx, filepath.Join(s.cfg.Dir, ".empty"))
+}
+
+// push serves 'git push'. The lock is taken before the client learns the branches, so that of two pushes the second
+// sees the first. It fills in work if it has accepted branches for previews.
+func (s *Server) push(ctx context.Context, c call, work *previewWork) error {
+	unlock, ok := s.locks.TryAcquire(c.target)
+	if !ok {
+		fmt.Fprintf(c.Stderr, "Waiting for another push to %s\n", c.target)
+		var err error
+		if unlock, err = s.locks.Acquire(ctx, c.target); err != nil {
+			return err
+		}
+	}
+	defer unlock()
+	defer func() { s.tidy(c.target, len(work.requests) > 0) }()
+
+	if err := s.cfg.Disk.Need(ctx, s.cfg.Dir, 1<<20); err != nil {
+		return err
+	}
+
+	last := s.deployed(c.target, c.allowed)
+	repo, kept, err := s.open(ctx, c, last.Commit)
+	if kept && err == nil {
+		err = s.resetBranches(ctx, repo, s.request(c, last.Project, false))
+	}
+	if err != nil {
+		return fmt.Errorf("open the repository on the brain: %w", err)
+	}
+
+	c.Stdin = s.cfg.Disk.Reader(ctx, c.Stdin, s.cfg.Dir)
+	var branch string
+	err = receive(ctx, repo, c.GitSession, func(ctx context.Context, incoming incomingPush, out io.Writer) error {
+		pushed, commit, err := chooseUpdate(incoming.updates, func() bool {
+			_, err := repo.Output(ctx, "rev-parse", "--verify", mainBranch)
+			return err == nil
+		})
+		requests := s.previewRequests(c, last.Project, incoming)
+		if errors.Is(err, errNothingDeployed) && len(requests) > 0 {
+			work.requests = requests
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+
+		if !kept && last.Commit != "" { // the client couldn't check this
+			if _, missing := incoming.repo.Output(ctx, "cat-file", "-e", last.Commit); missing != nil {
+				fmt.Fprintf(out, "Warning: this push replaces commit %s, which %s has deployed, and doesn't include it.\n",
+					app.ShortCommit(last.Commit), last.User)
+			}
+		}
+		if err = s.deploy(ctx, c, incoming, commit, last.Project, out); err == nil {
+			branch = pushed
+			work.requests = requests
+		}
+		return err
+	})
+	if err == nil && branch != "" {
+		err = repo.WriteFile("HEAD", []byte("ref: "+branch+"\n"), 0o600)
+	}
+	if err == nil && len(work.requests) > 0 {
+		work.repo, err = s.copyRepository(ctx, repo)
+	}
+	return err
+}
+
+// deploy deploys a commit. lastProject is where the target is deployed, if it is.
+func (s *Server) deploy(ctx context.Context, c call, incoming incomingPush, hash, lastProject string, out io.Writer) error {
+	repo := incoming.repo
+	commit, err := repo.Commit(ctx, hash)
+	if err != nil {
+		return err
+	}
+	if commit.ID != hash {
+		return app.Invalid("a tag can't be a branch: add ^{commit} to its name, as in 'git push lattice v1^{commit}:refs/heads/main'")
+	}
+
+	files, err := repo.Output(ctx, "ls-tree", "--name-only", "-z", hash)
+	if err != nil {
+		return err
+	}
+
+	for _, warning := range commit.Warnings {
+		fmt.Fprintln(out, "Warning:", warning)
+	}
+
+	request := s.request(c, lastProject, deploys.IsCompose(strings.Split(string(files), "\x00")))
+	request.Reset = incoming.reset
+	request.Rehearse = incoming.rehearse
+	request.Commit, request.Subject = hash, commit.Subject
+	request.Tar = func(ctx context.Context, w io.Writer) error { return repo.Archive(ctx, hash, w) }
+	s.cfg.Emit(app.RequestEvent(c.User, "git push", fmt.Sprintf("of the commit %s to %s/%s", app.ShortCommit(hash), request.Project, c.name)))
+
+	return untilDone(ctx, func() error {
+		_, err := s.cfg.Deploys.Run(ctx, request, out)
+		return err
+	})
+}
+
+// untilDone waits for a deploy, but only until ctx is done.
+func untilDone(ctx context.Context, deploy func() error) error {
+	ended := make(chan error, 1)
+	go func() { ended <- deploy() }() // ends with the term at the latest
+	select {
+	case err := <-ended:
+		return err
+	case <-ctx.Done(): // reverting can take minutes, and a brain that is stopping must not wait for that
+		return context.Cause(ctx)
+	}
+}
+
+// runGit runs a command without waiting for its input to end. If reading that fails, so does the command.
+func runGit(ctx context.Context, repo git.Repo, c git.Command) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+
+	r, w, err := os.Pipe()
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+
+	go func(in io.Reader) { // ends with the SSH channel
+		defer w.Close()
+		if _, err := io.Copy(struct{ io.Writer }{w}, in); err != nil {
+			cancel(err)
+		}
+	}(c.Stdin)
+	c.Stdin = r
+	return repo.Run(ctx, c)
+}
