@@ -10,26 +10,42 @@ import (
 // The endpoints for logs, events and metrics.
 var (
 	GetLogs = declare[None, app.LogLine]("logs.getLogs", "GET /apps/:name/logs", Operation{
-		Role: Viewers, Scope: ByName, Deploys: true, Produces: JSONLines, Params: logParams,
-		Summary: "Read the logs of an app or task", Returns: "A stream of log lines.",
+		Role:     Viewers,
+		Scope:    ByName,
+		Deploys:  true,
+		Produces: JSONLines,
+		Params:   logParams,
+		Summary:  "Read the logs of an app or task",
+		Returns:  "A stream of log lines.",
 	})
 	SearchLogs = declare[None, app.LogLine]("logs.searchLogs", "GET /logs", Operation{
-		Role: Viewers, Scope: ByHandler, Produces: JSONLines,
+		Role:     Viewers,
+		Scope:    ByHandler,
+		Produces: JSONLines,
 		OwnCheck: "The search must skip other projects before it counts lines.",
-		Summary:  "Read the logs of several apps or projects", Returns: "A stream of log lines.",
+		Summary:  "Read the logs of several apps or projects",
+		Returns:  "A stream of log lines.",
 		Params: slices.Concat(logParams, []Param{
 			param[[]string](InQuery, "app", "Only these apps or tasks. The default is all."),
 			param[string](InQuery, "project", "Only projects that match this pattern, such as `shop-*`."),
 		}),
 	})
 	GetDebugLogs = declare[None, app.LogLine]("logs.getDebugLogs", "GET /debug-logs", Operation{
-		Role: Admins, Scope: WholeCluster, Produces: JSONLines, Params: logParams,
-		Summary: "Read Lattice's own logs from all nodes", Returns: "A stream of log lines.",
+		Role:     Admins,
+		Scope:    WholeCluster,
+		Produces: JSONLines,
+		Params:   logParams,
+		Summary:  "Read Lattice's own logs from all nodes",
+		Returns:  "A stream of log lines.",
 	})
 	GetEvents = declare[None, app.Event]("logs.getEvents", "GET /events", Operation{
-		Role: Viewers, Scope: ByHandler, Deploys: true, Produces: JSONLines,
+		Role:     Viewers,
+		Scope:    ByHandler,
+		Deploys:  true,
+		Produces: JSONLines,
 		OwnCheck: "The journal must skip other projects before it counts events.",
-		Summary:  "Read the event journal", Returns: "A stream of events, oldest first.",
+		Summary:  "Read the event journal",
+		Returns:  "A stream of events, oldest first.",
 		Params: []Param{
 			param[string](InQuery, "app", "Only this app's events."),
 			param[string](InQuery, "task", "Only this task's events."),
@@ -45,9 +61,11 @@ var (
 		},
 	})
 	GetMetrics = declare[None, MetricsSeries]("logs.getMetrics", "GET /history", Operation{
-		Role: Viewers, Scope: ByHandler,
+		Role:     Viewers,
+		Scope:    ByHandler,
 		OwnCheck: "Another project's app has an empty series, like one that doesn't exist.",
-		Summary:  "Get the recent metrics of an app or cell", Returns: "The metrics.",
+		Summary:  "Get the recent metrics of an app or cell",
+		Returns:  "The metrics.",
 		Params: []Param{
 			param[string](InQuery, "app", "The app's name. Set either `app` or `cell`."),
 			param[string](InQuery, "cell", "The cell's ID. Set either `app` or `cell`."),
@@ -55,29 +73,43 @@ var (
 		},
 	})
 	ScrapeMetrics = declare[None, None]("logs.scrapeMetrics", "GET /metrics", Operation{
-		Role: Viewers, Scope: ByHandler, Produces: "text/plain",
+		Role:     Viewers,
+		Scope:    ByHandler,
+		Produces: "text/plain",
 		OwnCheck: "The response is text, which is written as it is gathered.",
 		Summary:  "Get the current metrics for Prometheus",
 		Returns:  "The metrics. Users who are limited to projects only get those of their apps and volumes.",
 	})
 	WatchCluster = declare[None, LiveState]("logs.watchCluster", "GET /live", Operation{
-		Role: Viewers, Scope: ByHandler, Produces: ServerSentEvents,
+		Role:     Viewers,
+		Scope:    ByHandler,
+		Produces: ServerSentEvents,
 		OwnCheck: "Changes are computed and encoded once for all readers with the same projects.",
-		Summary:  "Watch apps, instances and cells", Returns: "Server-sent events: first the complete state, then changes.",
+		Summary:  "Watch apps, instances and cells",
+		Returns:  "Server-sent events: first the complete state, then changes.",
 	})
 	ListLogDrains = declare[None, []app.LogDrainStatus]("logs.listLogDrains", "GET /log-drains", Operation{
-		Role: Viewers, Scope: ByFilter, Deploys: true,
-		Summary: "List log drains", Returns: "The log drains, without their secrets.",
+		Role:    Viewers,
+		Scope:   ByFilter,
+		Deploys: true,
+		Summary: "List log drains",
+		Returns: "The log drains, without their secrets.",
 	}).filtered(byName(func(v app.LogDrainStatus) string { return v.Name }))
 	SetLogDrain = declare[app.LogDrain, LogDrainChange]("logs.setLogDrain", "PUT /log-drains/:name", Operation{
-		Role: Editors, Scope: ByName, Deploys: true,
-		Summary: "Add or replace a log drain. Only admins can change one that is for all projects.", Returns: "Whether anything has changed.",
+		Role:    Editors,
+		Scope:   ByName,
+		Deploys: true,
+		Summary: "Add or replace a log drain. Only admins can change one that is for all projects.",
+		Returns: "Whether anything has changed.",
 	})
 	DryRunSetLogDrain = dryRunOf[LogDrainChange](SetLogDrain)
 
 	RemoveLogDrain = declare[None, None]("logs.removeLogDrain", "DELETE /log-drains/:name", Operation{
-		Role: Editors, Scope: ByName, Deploys: true,
-		Summary: "Remove a log drain", Returns: "The log drain was removed.",
+		Role:    Editors,
+		Scope:   ByName,
+		Deploys: true,
+		Summary: "Remove a log drain",
+		Returns: "The log drain was removed.",
 	})
 )
 

@@ -17,7 +17,8 @@ type OutputLine struct {
 // The endpoints for operations.
 var (
 	ListOperations = declare[None, []app.Operation]("cluster.listOperations", "GET /operations", Operation{
-		Role: Viewers, Scope: ByFilter,
+		Role:  Viewers,
+		Scope: ByFilter,
 		Summary: "List the operations, such as deploys, backups and restores. A request that starts one responds with its ID in the header " +
 			"`Lattice-Operation`, and its stream can have additional lines with the single field `output_line`. The operation goes on if " +
 			"that connection is lost.",
@@ -26,12 +27,16 @@ var (
 		return slices.DeleteFunc(slices.Clone(all), func(o app.Operation) bool { return !o.IsVisibleTo(who) })
 	})
 	GetOperation = declare[None, app.Operation]("cluster.getOperation", "GET /operations/:id", Operation{
-		Role: Viewers, Scope: ByOperation,
-		Summary: "Get an operation", Returns: "The operation.",
-		Params: []Param{watchParam},
+		Role:    Viewers,
+		Scope:   ByOperation,
+		Summary: "Get an operation",
+		Returns: "The operation.",
+		Params:  []Param{watchParam},
 	})
 	CancelOperation = declare[None, None]("cluster.cancelOperation", "POST /operations/:id/cancel", Operation{
-		Role: Editors, Scope: ByOperation,
-		Summary: "Cancel an operation", Returns: "The operation stops, and undoes what it can. The error is `conflict` if it has ended.",
+		Role:    Editors,
+		Scope:   ByOperation,
+		Summary: "Cancel an operation",
+		Returns: "The operation stops, and undoes what it can. The error is `conflict` if it has ended.",
 	})
 )

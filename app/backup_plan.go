@@ -263,8 +263,12 @@ func ReplaceBackupPlan(who Principal, old, next VolumeBackupPlan) (VolumeBackupP
 // settings returns p without the fields that the brain sets.
 func (p VolumeBackupPlan) settings() VolumeBackupPlan {
 	return VolumeBackupPlan{
-		Cron: p.Cron, BackupOptions: p.BackupOptions,
-		Keep: p.Keep, KeepDaily: p.KeepDaily, KeepWeekly: p.KeepWeekly, KeepMonthly: p.KeepMonthly,
+		Cron:          p.Cron,
+		BackupOptions: p.BackupOptions,
+		Keep:          p.Keep,
+		KeepDaily:     p.KeepDaily,
+		KeepWeekly:    p.KeepWeekly,
+		KeepMonthly:   p.KeepMonthly,
 	}
 }
 

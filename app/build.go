@@ -327,9 +327,15 @@ func (r BuildRequest) SizedFor(cells []Cell, tasks []Task) (BuildRequest, error)
 func (r BuildRequest) Task() Task {
 	a := App{
 		Spec: Spec{
-			Image: BuildImage, User: "0:0", Command: []string{BuildProgram},
-			MemoryMB: cmp.Or(r.MemoryMB, DefaultBuildMemoryMB), DiskMB: cmp.Or(r.DiskMB, DefaultBuildDiskMB), CPUWeight: r.CPUWeight,
-		}, Scale: Scale{Instances: 1}, Routing: Routing{NoRoutes: true},
+			Image:     BuildImage,
+			User:      "0:0",
+			Command:   []string{BuildProgram},
+			MemoryMB:  cmp.Or(r.MemoryMB, DefaultBuildMemoryMB),
+			DiskMB:    cmp.Or(r.DiskMB, DefaultBuildDiskMB),
+			CPUWeight: r.CPUWeight,
+		},
+		Scale:   Scale{Instances: 1},
+		Routing: Routing{NoRoutes: true},
 	}
 
 	a.PlacementRules.Platform = r.Platform
@@ -345,7 +351,13 @@ func (r BuildRequest) Task() Task {
 
 	b := r.Build
 	name := TaskName(buildPrefix + path.Base(strings.TrimPrefix(b.Image, ClusterImagePrefix)))
-	return Task{Name: JoinName(name, r.Project), App: a, TaskOptions: TaskOptions{
-		Build: &b, ResultFile: BuildResultFile, Timeout: Duration(cmp.Or(time.Duration(r.Timeout), DefaultBuildTimeout)),
-	}}
+	return Task{
+		Name: JoinName(name, r.Project),
+		App:  a,
+		TaskOptions: TaskOptions{
+			Build:      &b,
+			ResultFile: BuildResultFile,
+			Timeout:    Duration(cmp.Or(time.Duration(r.Timeout), DefaultBuildTimeout)),
+		},
+	}
 }

@@ -92,8 +92,14 @@ func (all Conversions) Apply(project string, mounts []Volume) []Volume {
 
 		c := all[k]
 		mounts[i] = Volume{
-			Source: c.Volume.Name, Path: v.Path, ReadOnly: v.ReadOnly, Shared: true, NoCopy: true,
-			ComposeName: c.ComposeName(), CopyOf: c.Name, Subpath: strings.TrimPrefix(c.nameOf(v)[len(c.Name):], "/"),
+			Source:      c.Volume.Name,
+			Path:        v.Path,
+			ReadOnly:    v.ReadOnly,
+			Shared:      true,
+			NoCopy:      true,
+			ComposeName: c.ComposeName(),
+			CopyOf:      c.Name,
+			Subpath:     strings.TrimPrefix(c.nameOf(v)[len(c.Name):], "/"),
 		}
 		if c.Volume.Project != project {
 			mounts[i].Source += "." + c.Volume.Project

@@ -237,7 +237,8 @@ func (p Project) GrantFindings(repository string, apps []App) []Finding {
 			continue
 		}
 		all = append(all, Finding{
-			Check: "repository of " + p.Name, State: FindingWarning,
+			Check: "repository of " + p.Name,
+			State: FindingWarning,
 			Message: fmt.Sprintf("it needs the permission %s for %s; what runs now keeps working, but a commit can't add more",
 				perm, strings.Join(users, ", ")),
 			Fix: fmt.Sprintf("if you trust everybody who can commit there, run 'ltc project allow %s %s --repository %s'",

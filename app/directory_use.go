@@ -147,7 +147,12 @@ func RecordMove(records []DirectoryUse, project string, v StoredVolume) []Direct
 		}
 
 		moved := DirectoryUse{
-			Name: v.Converting.Name, File: old.File, Set: old.Set, Cell: v.Cell, Dir: v.Converting.Dir, FormerVolume: old.Volume,
+			Name:         v.Converting.Name,
+			File:         old.File,
+			Set:          old.Set,
+			Cell:         v.Cell,
+			Dir:          v.Converting.Dir,
+			FormerVolume: old.Volume,
 		}
 		if slices.Contains(records, moved) {
 			return records

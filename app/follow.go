@@ -276,7 +276,12 @@ const HeldForPerson = "it isn't deployed automatically, because "
 func (a *App) FollowFailure(now time.Time) (p Problem, failing bool) {
 	s := a.Following
 	return Problem{
-		What: "can't keep " + a.Name + " up to date", Error: s.Error, Since: s.FailingAt, Apps: []string{a.Name}, Project: ProjectOf(a.Name),
-		Command: "status " + a.Name, Advice: "shows what it follows, and the result of the last check",
+		What:    "can't keep " + a.Name + " up to date",
+		Error:   s.Error,
+		Since:   s.FailingAt,
+		Apps:    []string{a.Name},
+		Project: ProjectOf(a.Name),
+		Command: "status " + a.Name,
+		Advice:  "shows what it follows, and the result of the last check",
 	}, s.Error != "" && now.Sub(s.FailingAt) >= followGrace
 }

@@ -93,16 +93,27 @@ func (v VolumeStatus) Failure() (p Problem, failing bool) {
 		return p, false
 	}
 	return Problem{
-		What: fmt.Sprintf("can't back up the volume %s", v.VolumeKey), Error: v.Backups.Error, Since: v.Backups.FailingSince,
-		Apps: v.Apps, Project: ProjectOf(v.Owner()), Rule: AlertBackup,
-		Command: fmt.Sprintf("volume backup %s", v.VolumeKey), Advice: "tries again now",
+		What:    fmt.Sprintf("can't back up the volume %s", v.VolumeKey),
+		Error:   v.Backups.Error,
+		Since:   v.Backups.FailingSince,
+		Apps:    v.Apps,
+		Project: ProjectOf(v.Owner()),
+		Rule:    AlertBackup,
+		Command: fmt.Sprintf("volume backup %s", v.VolumeKey),
+		Advice:  "tries again now",
 	}, true
 }
 
 // Failure returns a Problem if d has been unable to send lines for a minute.
 func (d LogDrainStatus) Failure(now time.Time) (p Problem, failing bool) {
-	p = Problem{What: "can't forward logs with the drain " + d.Name, Error: d.Problem, Since: d.WaitsFrom, Apps: d.Apps,
-		Command: "log-drains", Advice: "shows its receiver, and how long lines have been waiting"}
+	p = Problem{
+		What:    "can't forward logs with the drain " + d.Name,
+		Error:   d.Problem,
+		Since:   d.WaitsFrom,
+		Apps:    d.Apps,
+		Command: "log-drains",
+		Advice:  "shows its receiver, and how long lines have been waiting",
+	}
 	if !d.AllProjects {
 		p.Project = ProjectOf(d.Name)
 	}

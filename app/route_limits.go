@@ -103,8 +103,10 @@ func PasswordFindings(a App) []Finding {
 	var all []Finding
 	for _, p := range costlyPasswords(a) {
 		f := Finding{
-			Check: "passwords of " + a.Name, State: FindingWarning, Message: p.String() + ", so logins are slow",
-			Fix: fmt.Sprintf("replace it with one from 'htpasswd -nB -C %d USER'", MaxPasswordCost),
+			Check:   "passwords of " + a.Name,
+			State:   FindingWarning,
+			Message: p.String() + ", so logins are slow",
+			Fix:     fmt.Sprintf("replace it with one from 'htpasswd -nB -C %d USER'", MaxPasswordCost),
 		}
 		if PasswordCost(p.hash) > MaxCheckedPasswordCost {
 			f.Message = p.String() + ", which takes too long to check, so its user can't log in"

@@ -60,8 +60,12 @@ type ScheduleRun struct {
 // fields.
 func (s Schedule) WithDefaults() Schedule {
 	return Schedule{
-		Name: s.Name, Cron: s.Cron, TimeZone: s.TimeZone, Concurrency: cmp.Or(s.Concurrency, AllowConcurrent),
-		KeepTasks: cmp.Or(s.KeepTasks, DefaultKeepTasks), Task: s.taskTemplate(),
+		Name:        s.Name,
+		Cron:        s.Cron,
+		TimeZone:    s.TimeZone,
+		Concurrency: cmp.Or(s.Concurrency, AllowConcurrent),
+		KeepTasks:   cmp.Or(s.KeepTasks, DefaultKeepTasks),
+		Task:        s.taskTemplate(),
 	}
 }
 

@@ -15,7 +15,11 @@ func (t Task) RunAs(a App) App {
 		Spec:  a.WithDefaults().Spec.withoutServing(),
 		Scale: own.Scale,
 		Routing: Routing{
-			NoRoutes: true, ProcessOf: a.Name, Networks: a.Networks, Isolated: a.Isolated, NoEgress: a.NoEgress,
+			NoRoutes:  true,
+			ProcessOf: a.Name,
+			Networks:  a.Networks,
+			Isolated:  a.Isolated,
+			NoEgress:  a.NoEgress,
 		},
 	}
 
@@ -97,8 +101,16 @@ func (p *problems) runsAs(t Task) {
 
 	// Any editor can change the app's image, and so would get whatever access an admin's schedule adds.
 	allowed := Task{App: App{Spec: Spec{
-		Command: own.Command, Args: own.Args, Dir: own.Dir, User: own.User, Env: own.Env, Secrets: own.Secrets,
-		MemoryMB: own.MemoryMB, DiskMB: own.DiskMB, CPUWeight: own.CPUWeight, CPUMilli: own.CPUMilli,
+		Command:   own.Command,
+		Args:      own.Args,
+		Dir:       own.Dir,
+		User:      own.User,
+		Env:       own.Env,
+		Secrets:   own.Secrets,
+		MemoryMB:  own.MemoryMB,
+		DiskMB:    own.DiskMB,
+		CPUWeight: own.CPUWeight,
+		CPUMilli:  own.CPUMilli,
 	}}}.WithDefaults().App
 	if !own.Spec.Equal(allowed.Spec) || !reflect.DeepEqual(own.Routing, allowed.Routing) {
 		p.add("a task that runs as an app has that app's image, mounts, network and placement: " +

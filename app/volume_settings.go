@@ -191,8 +191,10 @@ func ResolveVolumeSettings(levels ...VolumeSettings) VolumePolicy {
 	}
 
 	p := VolumePolicy{
-		SnapshotSchedule: valueOrZero(s.SnapshotSchedule), Copies: valueOrZero(s.Copies),
-		AutoFailover: valueOrZero(s.AutoFailover), SizeMB: valueOrZero(s.SizeMB),
+		SnapshotSchedule: valueOrZero(s.SnapshotSchedule),
+		Copies:           valueOrZero(s.Copies),
+		AutoFailover:     valueOrZero(s.AutoFailover),
+		SizeMB:           valueOrZero(s.SizeMB),
 	}
 	if p.AutoFailover && s.Copies == nil {
 		p.Copies = 1

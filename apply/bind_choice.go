@@ -56,7 +56,8 @@ type turnChooser struct {
 func (c turnChooser) choose(ctx context.Context, t directoryTurn) (bool, error) {
 	refuse := func(err error) error {
 		return &Failure{
-			Kind: Failed, Err: fmt.Errorf("can't turn %s into a volume: %w", t.name, err),
+			Kind: Failed,
+			Err:  fmt.Errorf("can't turn %s into a volume: %w", t.name, err),
 			Hint: "the project is unchanged; to leave that directory out, add --keep-mounted " + shellWord(t.name),
 		}
 	}

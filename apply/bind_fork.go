@@ -97,7 +97,8 @@ func (t *WorkTree) WithholdParentsData(projects []app.Project, project string) (
 	for _, name := range written {
 		if app.IsWithin(dir, name) {
 			return nil, &Failure{
-				Kind: BadInput, Err: fmt.Errorf("%s writes to %s, so an upload could give its fork data that isn't scrubbed", f.Parent, name),
+				Kind: BadInput,
+				Err:  fmt.Errorf("%s writes to %s, so an upload could give its fork data that isn't scrubbed", f.Parent, name),
 				Hint: "deploy from another checkout, or with 'git push'",
 			}
 		}

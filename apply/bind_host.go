@@ -87,8 +87,11 @@ func (b *binder) planHostTurn(m hostMount) error {
 
 	sum := sha256.Sum256([]byte(m.Path))
 	t := directoryTurn{
-		name: m.Path, cell: cell, project: app.ProjectOf(m.app.Name), privileged: b.hasPrivilegedWriter(m),
-		from: app.Volume{Source: m.Path, ReadOnly: true},
+		name:       m.Path,
+		cell:       cell,
+		project:    app.ProjectOf(m.app.Name),
+		privileged: b.hasPrivilegedWriter(m),
+		from:       app.Volume{Source: m.Path, ReadOnly: true},
 		to: app.Volume{
 			Source:      fmt.Sprintf("host_%.40s-%x", compose.DirVolumeName("/", m.Path), sum[:4]),
 			ComposeName: app.Conversion{Name: m.Path, Cell: cell}.ComposeName(),
@@ -168,14 +171,19 @@ func (b *binder) planHostSwitch(m hostMount, c app.Conversion) error {
 	stored := findVolume(b.state.Volumes, c.Volume)
 	if stored.Cell != c.Cell {
 		return &Failure{
-			Kind: BadInput, Err: fmt.Errorf("can't mount %s of cell %s: its data is on cell %s now", c.Name, c.Cell, stored.Cell),
+			Kind: BadInput,
+			Err:  fmt.Errorf("can't mount %s of cell %s: its data is on cell %s now", c.Name, c.Cell, stored.Cell),
 			Hint: fmt.Sprintf("first run 'ltc volume move %s --to %s'", c.Volume, c.Cell),
 		}
 	}
 
 	s := copySwitch{
-		stored: stored, cell: c.Cell, app: m.app.Name, privileged: b.hasPrivilegedWriter(m),
-		from: app.Volume{Source: c.Volume.Name, Shared: true, NoCopy: true}, to: app.Volume{Source: c.Name},
+		stored:     stored,
+		cell:       c.Cell,
+		app:        m.app.Name,
+		privileged: b.hasPrivilegedWriter(m),
+		from:       app.Volume{Source: c.Volume.Name, Shared: true, NoCopy: true},
+		to:         app.Volume{Source: c.Name},
 	}
 	b.switches = append(b.switches, s)
 	b.local.carried = append(b.local.carried, s.from.Data(m.app.Name, 0))

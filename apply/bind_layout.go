@@ -290,7 +290,8 @@ func (b *binder) checkCopy(d *directory) error {
 	}
 	if b.isDeclared(d.stored.VolumeKey) {
 		return &Failure{
-			Kind: BadInput, Err: fmt.Errorf("the volume %s has the data of %s, so it can't also be a named volume", d.stored.VolumeKey, d.name),
+			Kind: BadInput,
+			Err:  fmt.Errorf("the volume %s has the data of %s, so it can't also be a named volume", d.stored.VolumeKey, d.name),
 			Hint: "give the named volume another name in the file",
 		}
 	}

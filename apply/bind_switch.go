@@ -36,12 +36,14 @@ func (b *binder) planSwitch(d, holder *directory, m mounting) error {
 		return nil
 	case holder != d:
 		return &Failure{
-			Kind: BadInput, Err: fmt.Errorf("can't mount %s: its data is in the volume %s, the copy of %s", d.name, stored.VolumeKey, holder.name),
+			Kind: BadInput,
+			Err:  fmt.Errorf("can't mount %s: its data is in the volume %s, the copy of %s", d.name, stored.VolumeKey, holder.name),
 			Hint: fmt.Sprintf("let a service mount all of %s while you switch", holder.name),
 		}
 	case slices.ContainsFunc(b.directories, func(o *directory) bool { return o != d && o.stored.ID == stored.ID }):
 		return &Failure{
-			Kind: BadInput, Err: fmt.Errorf("can't mount %s: the volume %s also has the data of another directory", d.name, stored.VolumeKey),
+			Kind: BadInput,
+			Err:  fmt.Errorf("can't mount %s: the volume %s also has the data of another directory", d.name, stored.VolumeKey),
 			Hint: "first give one of them a named volume in the file",
 		}
 	}
@@ -122,8 +124,10 @@ func (b *binder) checkSnapshots(stored app.VolumeStatus, name string) error {
 		return nil
 	}
 	return &Failure{
-		Kind: BadInput, Err: errors.New("mounting " + loss), Details: removals,
-		Hint: "if you no longer need the earlier states, run the commands above first, or run this in a terminal to confirm",
+		Kind:    BadInput,
+		Err:     errors.New("mounting " + loss),
+		Details: removals,
+		Hint:    "if you no longer need the earlier states, run the commands above first, or run this in a terminal to confirm",
 	}
 }
 
@@ -180,7 +184,8 @@ func (e *Engine) switchCopies(ctx context.Context, d *Deployment) error {
 	for _, t := range d.files.turns {
 		if err := e.turnIntoVolume(ctx, t); err != nil {
 			return &Failure{
-				Kind: Failed, Err: fmt.Errorf("copy %s into the volume %s: %w", t.from.Source, t.to.Source, err),
+				Kind: Failed,
+				Err:  fmt.Errorf("copy %s into the volume %s: %w", t.from.Source, t.to.Source, err),
 				Hint: "the directory is unchanged, and the services go back to it: try again",
 			}
 		}
@@ -217,7 +222,8 @@ func (e *Engine) moveCopies(ctx context.Context, d *Deployment) error {
 		backup, err := e.mirrorCopy(d.inRelease(ctx), &d.files.uploads, s)
 		if err != nil {
 			return &Failure{
-				Kind: Failed, Err: fmt.Errorf("move the volume %s into %s: %w", s.stored.VolumeKey, s.to.Source, err),
+				Kind: Failed,
+				Err:  fmt.Errorf("move the volume %s into %s: %w", s.stored.VolumeKey, s.to.Source, err),
 				Hint: "the volume is still there, and the services go back to it: try again",
 			}
 		}
@@ -247,7 +253,8 @@ func checkSwitch(d *Deployment, users []string, what string) error {
 	for _, name := range users {
 		if !slices.ContainsFunc(d.Steps, func(s Step) bool { return s.App == name }) {
 			return &Failure{
-				Kind: BadInput, Err: fmt.Errorf("%s uses %s, too", name, what),
+				Kind: BadInput,
+				Err:  fmt.Errorf("%s uses %s, too", name, what),
 				Hint: "switch all services together, with their profiles and files, or remove it first",
 			}
 		}
@@ -338,8 +345,14 @@ func helperName(id, project string) string { return app.JoinName(helperPrefix+id
 
 // helperApp returns the workload of a task that runs the program in cells/helper.
 func helperApp(name, cell string, mounts []app.Volume, args ...string) app.App {
-	return app.App{Name: name, Spec: app.Spec{
-		Image: "lattice/hello", User: "0:0", Volumes: mounts, PlacementRules: app.PlacementRules{Cell: cell},
-		Command: append([]string{app.HelperProgram}, args...),
-	}}
+	return app.App{
+		Name: name,
+		Spec: app.Spec{
+			Image:          "lattice/hello",
+			User:           "0:0",
+			Volumes:        mounts,
+			PlacementRules: app.PlacementRules{Cell: cell},
+			Command:        append([]string{app.HelperProgram}, args...),
+		},
+	}
 }

@@ -86,7 +86,8 @@ func (b *binder) remindOfUnconverted() {
 func (b *binder) checkTurned(d *directory, last app.DirectoryUse, wasMounted bool) error {
 	if wasMounted && !b.leaves(last.Name) {
 		return &Failure{
-			Kind: BadInput, Err: fmt.Errorf("%s was turned into the volume %s, but a service has mounted it since", d.name, d.stored.VolumeKey),
+			Kind: BadInput,
+			Err:  fmt.Errorf("%s was turned into the volume %s, but a service has mounted it since", d.name, d.stored.VolumeKey),
 			Hint: fmt.Sprintf("keep using the volume by running 'ltc compose up -d --leave-data %s', or switch to the directory by "+
 				"stopping the services and running 'ltc volume remove %s'", shellWord(last.Name), d.stored.VolumeKey),
 		}
@@ -145,8 +146,11 @@ func (b *binder) planTurn(d *directory, last app.DirectoryUse) error {
 	}
 
 	d.turned, err = b.offerTurn(directoryTurn{
-		name: d.name, cell: last.Cell, project: d.project,
-		from: m.volumes[true], to: app.Volume{Source: d.volume, ComposeName: d.turnedName()},
+		name:    d.name,
+		cell:    last.Cell,
+		project: d.project,
+		from:    m.volumes[true],
+		to:      app.Volume{Source: d.volume, ComposeName: d.turnedName()},
 	})
 	if !d.turned {
 		d.volume = ""

@@ -321,7 +321,8 @@ func (b *binder) tryMount(d *directory, mounted mounting) (mounting, error) {
 		return mounting{}, fail(BadInput, fmt.Errorf("can't mount %s on cell %s: %s", d.Name(), b.cell.ID, refusal))
 	case mounted.cell != "" || b.source.Directories == MountDirectories:
 		return mounting{}, &Failure{
-			Kind: BadInput, Err: fmt.Errorf("can't mount %s: %s", d.Name(), refusal),
+			Kind: BadInput,
+			Err:  fmt.Errorf("can't mount %s: %s", d.Name(), refusal),
 			Hint: "run this as an admin on the cell's machine, or let the services have copies with 'ltc compose up -d --directories copy'",
 		}
 	case b.cell != nil:
@@ -390,7 +391,8 @@ func (b *binder) checkLink(project string, bind manifest.Bind, mounted mounting)
 	}
 
 	return &Failure{
-		Kind: BadInput, Err: fmt.Errorf("%s resolves to %q through a link that a service may have made", bind.Name(), target),
+		Kind: BadInput,
+		Err:  fmt.Errorf("%s resolves to %q through a link that a service may have made", bind.Name(), target),
 		Hint: "remove the link, or write its target into the Compose file if you made it",
 	}
 }

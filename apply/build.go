@@ -58,7 +58,8 @@ func (e *Engine) buildResult(r app.BuildRequest, t app.Task) (made app.BuildResu
 	}
 
 	return made, &Failure{
-		Kind: BadImage, Err: fmt.Errorf("%s was not built: %s", r.Image, cmp.Or(made.Error, t.Reason)),
+		Kind: BadImage,
+		Err:  fmt.Errorf("%s was not built: %s", r.Image, cmp.Or(made.Error, t.Reason)),
 		Hint: fmt.Sprintf("'%s logs %s' shows the whole output", e.program(), t.Name),
 	}
 }

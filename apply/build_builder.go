@@ -105,8 +105,11 @@ func (e *Engine) withBuilder(r app.BuildRequest, dir string, cells []app.Cell) (
 
 	b, ids, err := buildpacks.ChooseBuilder(r.Buildpacks, languagesIn(dir), platforms)
 	if err != nil {
-		return r, &Failure{Kind: BadImage, Err: err,
-			Hint: "name a builder in " + descriptorName + " or with --builder IMAGE, or write a Dockerfile"}
+		return r, &Failure{
+			Kind: BadImage,
+			Err:  err,
+			Hint: "name a builder in " + descriptorName + " or with --builder IMAGE, or write a Dockerfile",
+		}
 	}
 
 	r.Builder = b.Image

@@ -51,8 +51,11 @@ func openSource(reader *safefs.Reader, dir string, b app.Build) (*buildSource, e
 	} else {
 		file := b.DockerfilePath()
 		if _, err := safefs.Inspect(filepath.Join(dir, filepath.FromSlash(file))); err != nil && b.Inline == "" {
-			return nil, &Failure{Kind: BadFile, Err: fmt.Errorf("there is no %s in %s", file, dir),
-				Hint: "choose another file with --file, or use buildpacks with --builder IMAGE"}
+			return nil, &Failure{
+				Kind: BadFile,
+				Err:  fmt.Errorf("there is no %s in %s", file, dir),
+				Hint: "choose another file with --file, or use buildpacks with --builder IMAGE",
+			}
 		}
 		if _, err := reader.Resolve(filepath.Join(dir, filepath.FromSlash(file))); err != nil && b.Inline == "" {
 			return nil, fail(BadFile, err)

@@ -131,7 +131,8 @@ func (e *Engine) checkNewMounts(ctx context.Context, d *Deployment, state State)
 		}
 		if api.HasEditors(users, project) {
 			return &Failure{
-				Kind: BadInput, Err: fmt.Errorf("%s would mount your directories, and has settings that an editor may have made", s.App),
+				Kind: BadInput,
+				Err:  fmt.Errorf("%s would mount your directories, and has settings that an editor may have made", s.App),
 				Hint: fmt.Sprintf("'%s project diff' lists them: put those that you want into the file, and add --reset to drop the others",
 					e.program()),
 			}

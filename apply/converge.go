@@ -61,8 +61,11 @@ func newConvergence(e *Engine, d *Deployment, applying bool) *convergence {
 	for i := range d.Steps {
 		if s := &d.Steps[i]; s.isApp() && (s.Want.Compose || !applying) {
 			c.services = append(c.services, &service{
-				Step: s, start: !c.NoStart && !c.leaves(s),
-				ordered: make(chan struct{}), started: make(chan struct{}), done: make(chan struct{}),
+				Step:    s,
+				start:   !c.NoStart && !c.leaves(s),
+				ordered: make(chan struct{}),
+				started: make(chan struct{}),
+				done:    make(chan struct{}),
 			})
 		}
 	}
@@ -270,7 +273,9 @@ func (c *convergence) launch(ctx context.Context, s *service) (err error) {
 		return c.order(ctx, s, app.Order{Action: app.OrderRestart, Timeout: c.StopTimeout})
 	case s.start && !s.launched && !s.have.App.Stopped && hasContainer(s.have, app.ContainerPaused):
 		return &Failure{
-			Kind: Failed, Err: fmt.Errorf("can't start %s: it is paused", s.Want.ContainerName(0)), Hint: "'compose unpause' lets it continue",
+			Kind: Failed,
+			Err:  fmt.Errorf("can't start %s: it is paused", s.Want.ContainerName(0)),
+			Hint: "'compose unpause' lets it continue",
 		}
 	case s.start && s.isIdle():
 		if err := c.order(ctx, s, app.Order{Action: app.OrderStart}); err != nil {

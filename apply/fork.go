@@ -95,7 +95,8 @@ func checkTarget(target app.Project, project string) error {
 		return nil
 	}
 	return &Failure{
-		Kind: BadInput, Err: fmt.Errorf("your project is the fork %s, but the files would change its parent %s", target.Name, project),
+		Kind: BadInput,
+		Err:  fmt.Errorf("your project is the fork %s, but the files would change its parent %s", target.Name, project),
 		Hint: fmt.Sprintf("add --project %s or --project %s", target.Name, project),
 	}
 }

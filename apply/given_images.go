@@ -37,7 +37,8 @@ func (g GivenImages) check(apps []app.App) error {
 	for _, name := range slices.Sorted(maps.Keys(g)) {
 		if !slices.Contains(names, name) {
 			return &Failure{
-				Kind: BadInput, Err: fmt.Errorf("there is no app %.100q to get an image", name),
+				Kind: BadInput,
+				Err:  fmt.Errorf("there is no app %.100q to get an image", name),
 				Hint: "name one of these: " + strings.Join(sortedSet(names), ", "),
 			}
 		}

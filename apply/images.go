@@ -158,8 +158,11 @@ func (e *Engine) provideImages(ctx context.Context, f *Files, steps []Step, stat
 
 	for _, s := range specs {
 		if t := tagOf(s); s.App.Compose && state.Images[t].Image == "" && !keepsImage(s, live[s.App.Name]) {
-			return &Failure{Kind: BadImage, Err: fmt.Errorf("no such image: %s", t.Name),
-				Hint: fmt.Sprintf("get it with '%s compose pull --policy always' or '%[1]s compose build'", e.program())}
+			return &Failure{
+				Kind: BadImage,
+				Err:  fmt.Errorf("no such image: %s", t.Name),
+				Hint: fmt.Sprintf("get it with '%s compose pull --policy always' or '%[1]s compose build'", e.program()),
+			}
 		}
 	}
 	return nil

@@ -158,8 +158,10 @@ func (d *Files) finish() error {
 	d.set = cmp.Or(d.source.Set, d.set)
 	if len(d.unsupported) > 0 && !d.source.SkipUnsupported {
 		return &Failure{
-			Kind: BadInput, Err: errors.New("some parts are not supported"), Details: d.unsupported,
-			Hint: "remove them from the file, or ignore them with --skip-unsupported",
+			Kind:    BadInput,
+			Err:     errors.New("some parts are not supported"),
+			Details: d.unsupported,
+			Hint:    "remove them from the file, or ignore them with --skip-unsupported",
 		}
 	}
 

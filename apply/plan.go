@@ -137,14 +137,16 @@ func Plan(f *Files, state State, o Options) (*Deployment, error) {
 	live := liveApps(state.Apps)
 	if f.isInDefault(live) {
 		return nil, &Failure{
-			Kind: BadInput, Err: fmt.Errorf("the apps of %s are in the default project", f.set),
+			Kind: BadInput,
+			Err:  fmt.Errorf("the apps of %s are in the default project", f.set),
 			Hint: "update them with --project default, or create new ones with --project " + f.set,
 		}
 	}
 
 	if former := f.formerProject(live); former != "" {
 		return nil, &Failure{
-			Kind: BadInput, Err: fmt.Errorf("these services run in the project %s, but COMPOSE_PROJECT_NAME is %s", former, f.Compose.Name),
+			Kind: BadInput,
+			Err:  fmt.Errorf("these services run in the project %s, but COMPOSE_PROJECT_NAME is %s", former, f.Compose.Name),
 			Hint: fmt.Sprintf("earlier versions ignored the variable: set it to %s to keep the services and their data, "+
 				"or create new ones with --project %s", former, f.Compose.Name),
 		}

@@ -82,8 +82,10 @@ func (d *Deployment) refusal(losses []dataLoss) error {
 		how = fmt.Sprintf("run '%s up -d --directories copy %s' in a checkout", composeCommand(d.files.Compose.Name), strings.Join(flags, " "))
 	}
 	return &Failure{
-		Kind: BadInput, Err: fmt.Errorf("nothing was changed, because %s", lines[0]), Details: lines[1:],
-		Hint: "if that data isn't needed, as with source code or a cache, " + how + "; nothing is deleted",
+		Kind:    BadInput,
+		Err:     fmt.Errorf("nothing was changed, because %s", lines[0]),
+		Details: lines[1:],
+		Hint:    "if that data isn't needed, as with source code or a cache, " + how + "; nothing is deleted",
 	}
 }
 

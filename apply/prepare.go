@@ -240,7 +240,8 @@ func (e *Engine) confirmDirectory(f *Files, live map[string]app.App) error {
 	case dir == "" || e.Force || f.source.Project != "" || (f.source.AsCompose && f.succeeds(dir)):
 	case e.Ask == nil:
 		return &Failure{
-			Kind: BadInput, Err: fmt.Errorf("the project %s was applied from %s", project, describeOrigin(dir)),
+			Kind: BadInput,
+			Err:  fmt.Errorf("the project %s was applied from %s", project, describeOrigin(dir)),
 			Hint: "change it with --force, or make another project with --project NAME",
 		}
 	case !e.Ask(fmt.Sprintf("The project %s was applied from %s. Change it?", project, describeOrigin(dir))):

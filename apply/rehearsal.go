@@ -185,7 +185,8 @@ func (e *Engine) rehearse(ctx context.Context, plan rehearsedPlan, release int) 
 	r, err := forks.OpenRehearsal(ctx, plan.project, release)
 	if err != nil {
 		return &Failure{
-			Kind: Failed, Err: fmt.Errorf("%s is unchanged, because it can't be forked for the rehearsal: %w", plan.project, err),
+			Kind: Failed,
+			Err:  fmt.Errorf("%s is unchanged, because it can't be forked for the rehearsal: %w", plan.project, err),
 			Hint: fmt.Sprintf("try again, or do without rehearsals: '%s fork settings %s --rehearse=false'", e.program(), plan.project),
 		}
 	}
@@ -204,7 +205,9 @@ func (e *Engine) rehearse(ctx context.Context, plan rehearsedPlan, release int) 
 		return fmt.Errorf("%s is unchanged, because its rehearsal was interrupted: %w", plan.project, err)
 	default:
 		return &Failure{
-			Kind: Failed, Err: fmt.Errorf("%w, so %s is unchanged", ErrRehearsal, plan.project), Details: strings.Split(FailureText(err), "\n"),
+			Kind:    Failed,
+			Err:     fmt.Errorf("%w, so %s is unchanged", ErrRehearsal, plan.project),
+			Details: strings.Split(FailureText(err), "\n"),
 			Hint: fmt.Sprintf("the fork stays for a day, or until the next rehearsal: see '%s fork show %s' and '%[1]s logs --project %[2]s'",
 				e.program(), r.Fork),
 		}

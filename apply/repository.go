@@ -63,7 +63,8 @@ func checkInRepository(root, dir string, files []manifest.LocalFile) error {
 	for _, f := range files {
 		if g, isGit := manifest.ParseGitURL(f.Path); isGit {
 			return &Failure{
-				Kind: BadInput, Err: fmt.Errorf("%s is another repository, which the brain doesn't fetch", g),
+				Kind: BadInput,
+				Err:  fmt.Errorf("%s is another repository, which the brain doesn't fetch", g),
 				Hint: "build it with 'ltc image build NAME DIR', and name the image in the file",
 			}
 		}
@@ -75,7 +76,8 @@ func checkInRepository(root, dir string, files []manifest.LocalFile) error {
 		inside := err == nil && filepath.IsLocal(rel) && (missing == nil || missingLink != nil)
 		if !inside && path != "/etc/localtime" && path != "/etc/timezone" {
 			return &Failure{
-				Kind: BadInput, Err: fmt.Errorf("%q is not in the repository, so it can't be %s", f.Path, f.Use),
+				Kind: BadInput,
+				Err:  fmt.Errorf("%q is not in the repository, so it can't be %s", f.Path, f.Use),
 				Hint: "commit the file itself instead of a link or a path to it, or use a secret or a volume",
 			}
 		}

@@ -30,8 +30,13 @@ func LoadStored(
 ) (*Files, error) {
 	source.Apps = maps.Clone(source.Apps)
 	d := newFiles(Source{
-		Project: project, CurrentProject: project, Set: source.Set, SkipUnsupported: source.SkipUnsupported,
-		Variables: FixedVariables(vars), reader: &safefs.Reader{}, again: &storedLoad{source, liveApps(apps), map[string]bool{}},
+		Project:         project,
+		CurrentProject:  project,
+		Set:             source.Set,
+		SkipUnsupported: source.SkipUnsupported,
+		Variables:       FixedVariables(vars),
+		reader:          &safefs.Reader{},
+		again:           &storedLoad{source, liveApps(apps), map[string]bool{}},
 	})
 
 	for _, part := range source.Parts {
@@ -72,7 +77,8 @@ func FixedVariables(vars app.ProjectVariables) func(context.Context, string) (ap
 
 func needsFiles(what string) error {
 	return &Failure{
-		Kind: BadInput, Err: fmt.Errorf("this would change %s, which requires the project's files", what),
+		Kind: BadInput,
+		Err:  fmt.Errorf("this would change %s, which requires the project's files", what),
 		Hint: "add --no-deploy, and then deploy the project as usual",
 	}
 }

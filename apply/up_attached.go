@@ -75,9 +75,16 @@ func (e *Engine) UpAttached(ctx context.Context, d *Deployment, a Attachment) (c
 	}
 
 	f := &foreground{
-		convergence: c, Attachment: a, shown: map[string]bool{}, latest: map[string]app.Status{}, exits: map[string]int{},
-		printed: map[string]uint64{}, lines: make(chan app.LogLine), statuses: make(chan app.Status), failures: make(chan error),
-		lastEvents: map[instanceKey]time.Time{},
+		convergence: c,
+		Attachment:  a,
+		shown:       map[string]bool{},
+		latest:      map[string]app.Status{},
+		exits:       map[string]int{},
+		printed:     map[string]uint64{},
+		lines:       make(chan app.LogLine),
+		statuses:    make(chan app.Status),
+		failures:    make(chan error),
+		lastEvents:  map[instanceKey]time.Time{},
 	}
 	for _, shown := range shown {
 		f.shown[shown.Name] = true
@@ -218,7 +225,8 @@ func (f *foreground) openLogs(ctx, streaming context.Context, all *sync.WaitGrou
 	ended := make(chan error, 1)
 	open := sync.OnceFunc(func() { close(opened) })
 	t := client.LogTail{
-		Warn: f.Progress.Warn, Emit: func(l app.LogLine) error { return client.SendTo(streaming, f.lines, l) },
+		Warn: f.Progress.Warn,
+		Emit: func(l app.LogLine) error { return client.SendTo(streaming, f.lines, l) },
 		Logs: func(ctx context.Context, _ string, o api.LogOptions, each func(app.LogLine) error) error {
 			resume := o.OnPosition
 			o.OnPosition = func(position uint64) { resume(position); open() }

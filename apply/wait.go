@@ -214,7 +214,8 @@ func (w *waiter) watchStatus(ctx context.Context, out chan<- app.Status, warn fu
 // tailLogs sends the app's log lines to out. Errors don't stop the waiting.
 func (w *waiter) tailLogs(ctx context.Context, out chan<- app.LogLine, warn func(string, ...any)) {
 	t := client.LogTail{
-		Logs: w.Brain.Logs, App: w.app,
+		Logs: w.Brain.Logs,
+		App:  w.app,
 		Emit: func(l app.LogLine) error {
 			if l.Stream == app.Platform {
 				return nil // state changes are reported from the status
@@ -278,7 +279,10 @@ func (w *waiter) lastLogLines(ctx context.Context, in app.Instance, only func(ap
 
 	var words []string
 	t := client.LogTail{
-		Logs: w.Brain.Logs, App: w.app, Filter: app.LogFilter{Indexes: []int{in.Index}}, Lines: searchedLogLines,
+		Logs:   w.Brain.Logs,
+		App:    w.app,
+		Filter: app.LogFilter{Indexes: []int{in.Index}},
+		Lines:  searchedLogLines,
 		Emit: func(l app.LogLine) error {
 			if l.Stream != app.Platform && (only == nil || only(l)) {
 				words = append(words, "  "+l.Text)

@@ -124,12 +124,14 @@ func crashError(s app.Status) error {
 			return fail(Failed, fmt.Errorf("%s can't be started: %s", who, reason))
 		case in.Crashes >= app.CrashLoop && in.Cause == app.CauseCellDisk:
 			return &Failure{
-				Kind: Failed, Err: fmt.Errorf("%s can't be started: %s", who, reason),
+				Kind: Failed,
+				Err:  fmt.Errorf("%s can't be started: %s", who, reason),
 				Hint: "'ltc image prune' deletes unused images, and 'ltc volumes' shows the volumes' sizes",
 			}
 		case in.Crashes >= app.CrashLoop && in.Cause == app.CauseCompleted:
 			return &Failure{
-				Kind: Failed, Err: fmt.Errorf("%s ended %d times: %s", who, in.Crashes, reason),
+				Kind: Failed,
+				Err:  fmt.Errorf("%s ended %d times: %s", who, in.Crashes, reason),
 				Hint: "'ltc run IMAGE' is for one-off commands, and --restart on-failure lets an app exit",
 			}
 		case in.Crashes >= app.CrashLoop:

@@ -28,8 +28,9 @@ func dataError(s app.Status) *Failure {
 		return nil
 	}
 	return &Failure{
-		Kind: Failed, Hint: app.DataChangedAdvice(s.App.Name),
-		Err: fmt.Errorf("revision %d of %s isn't started, because the update has changed its volumes", in.Revision, s.App.Name),
+		Kind: Failed,
+		Hint: app.DataChangedAdvice(s.App.Name),
+		Err:  fmt.Errorf("revision %d of %s isn't started, because the update has changed its volumes", in.Revision, s.App.Name),
 	}
 }
 

@@ -33,7 +33,8 @@ func (e *Engine) Watch(ctx context.Context, d *Deployment, log func(line string)
 	w := &watchSession{Engine: e, options: d.options, files: d.files, log: log, rules: d.files.watchRules}
 	if len(w.rules) == 0 {
 		return &Failure{
-			Kind: BadInput, Err: errors.New("none of the selected services is configured for watch"),
+			Kind: BadInput,
+			Err:  errors.New("none of the selected services is configured for watch"),
 			Hint: "add a 'develop' section; mounted directories show changes without it",
 		}
 	}

@@ -32,12 +32,21 @@ func NewPeer(storeKey *keyfile.Key, name string) (Peer, error) {
 	caKey := ed25519.NewKeyFromSeed(seed[:])
 	from, until := time.Unix(0, 0), time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC) // RFC 5280, 4.1.2.5
 	ca := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "lattice brains"}, NotBefore: from, NotAfter: until,
-		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
+		SerialNumber:          big.NewInt(1),
+		Subject:               pkix.Name{CommonName: "lattice brains"},
+		NotBefore:             from,
+		NotAfter:              until,
+		IsCA:                  true,
+		BasicConstraintsValid: true,
+		KeyUsage:              x509.KeyUsageCertSign,
 	}
 	leaf := &x509.Certificate{
-		Subject: pkix.Name{CommonName: name}, DNSNames: []string{PeerName}, NotBefore: from, NotAfter: until,
-		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
+		Subject:     pkix.Name{CommonName: name},
+		DNSNames:    []string{PeerName},
+		NotBefore:   from,
+		NotAfter:    until,
+		KeyUsage:    x509.KeyUsageDigitalSignature,
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
 
 	public, private, err := ed25519.GenerateKey(rand.Reader)
@@ -70,7 +79,11 @@ func (p Peer) TLSConfig() (*tls.Config, error) {
 	brains := x509.NewCertPool()
 	brains.AppendCertsFromPEM(p.CA)
 	return &tls.Config{
-		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{*cert}, ServerName: PeerName,
-		RootCAs: brains, ClientCAs: brains, ClientAuth: tls.RequireAndVerifyClientCert,
+		MinVersion:   tls.VersionTLS13,
+		Certificates: []tls.Certificate{*cert},
+		ServerName:   PeerName,
+		RootCAs:      brains,
+		ClientCAs:    brains,
+		ClientAuth:   tls.RequireAndVerifyClientCert,
 	}, nil
 }

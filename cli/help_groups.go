@@ -34,24 +34,36 @@ const maxUngroupedOptions = 18
 
 // appOptions groups the options of the commands that describe an app or a task.
 var appOptions = []group{
-	{title: "Common options", names: "image name instances memory-mb env unset-env env-file ports http-route volume secret file " +
-		"as rm detach time-zone concurrency keep"},
+	{
+		title: "Common options",
+		names: "image name instances memory-mb env unset-env env-file ports http-route volume secret file " +
+			"as rm detach time-zone concurrency keep",
+	},
 	{title: "Image", names: "build builder image-file pull image-command registry-username registry-password-stdin"},
 	{title: "Task", names: "retries ttl result-file callback"},
 	{title: "Rollout", names: "strategy max-in-flight ignore-down allow-overlap no-implied-checks promote"},
 	{title: "Automatic updates", names: "follow no-follow follow-window follow-interval follow-notify follow-host-access"},
 	{title: "Routes", names: "add-route remove-route default-routes no-routes route-option tcp-route no-tcp-routes udp-route no-udp-routes"},
 	{title: "Health check", names: "check-url check-port check-command check-interval check-timeout check-failures check-statuses no-check"},
-	{title: "Readiness and startup checks", names: "readiness-url readiness-port readiness-command readiness-interval readiness-timeout " +
-		"readiness-failures no-readiness startup-url startup-port startup-command startup-interval no-startup"},
-	{title: "Storage", names: "config-file remove-config-file pre-snapshot auto-restore-data tmpfs read-only " +
-		"remove-volume no-volumes remove-secret no-secrets"},
+	{
+		title: "Readiness and startup checks",
+		names: "readiness-url readiness-port readiness-command readiness-interval readiness-timeout " +
+			"readiness-failures no-readiness startup-url startup-port startup-command startup-interval no-startup",
+	},
+	{
+		title: "Storage",
+		names: "config-file remove-config-file pre-snapshot auto-restore-data tmpfs read-only " +
+			"remove-volume no-volumes remove-secret no-secrets",
+	},
 	{title: "Resources", names: "disk-mb cpus cpu-limit cpu-weight shm-size pids-limit ulimit device"},
 	{title: "Placement", names: "global zone platform require prefer avoid one-per-cell"},
 	{title: "Network", names: "network ip hostname add-host dns dns-search network-of host-network no-network"},
 	{title: "Sleeping", names: "sleep-after sleep-mode sleep-path"},
-	{title: "Starting and stopping", names: "working-dir init tty stdin-open restart start-timeout drain-timeout stop-signal stop-grace " +
-		"stop-before"},
+	{
+		title: "Starting and stopping",
+		names: "working-dir init tty stdin-open restart start-timeout drain-timeout stop-signal stop-grace " +
+			"stop-before",
+	},
 	{title: "Security", names: "user group-add cap-add cap-drop apparmor sysctl privileged"},
 	{title: "General options", names: "dry-run no-wait timeout skip-unsupported leave-data output project quiet help"},
 }
@@ -71,10 +83,16 @@ var nodeOptions = []group{
 	{title: "Cell", names: "cell-id zone label memory-mb disk-mb cpus max-containers drain-on-stop drain-on-stop-timeout"},
 	{title: "Host access", names: "allow-path allow-host-network allow-privileged"},
 	{title: "Scheduling", names: "placement rebalance overcommit max-starts max-starts-per-cell"},
-	{title: "Router", names: "router floating-address tcp-ports trusted-proxies proxy-protocol max-connections max-client-connections " +
-		"access-log access-log-format error-pages metrics"},
-	{title: "Certificates", names: "acme-url acme-email acme-ca acme-dns acme-dns-credentials acme-dns-resolver " +
-		"tls-cert tls-key tls-dir certificate-life renew-expired"},
+	{
+		title: "Router",
+		names: "router floating-address tcp-ports trusted-proxies proxy-protocol max-connections max-client-connections " +
+			"access-log access-log-format error-pages metrics",
+	},
+	{
+		title: "Certificates",
+		names: "acme-url acme-email acme-ca acme-dns acme-dns-credentials acme-dns-resolver " +
+			"tls-cert tls-key tls-dir certificate-life renew-expired",
+	},
 	{title: "Logs", names: "log-retention log-app-mb log-total-mb log-level log-format"},
 	{title: "Images and builds", names: "image-age image-disk build-cache-mb max-build-source-mb"},
 	{title: "Volume backups", names: "volume-backups s3-endpoint s3-credentials sftp-key sftp-known-hosts"},

@@ -81,8 +81,12 @@ func syncError(st *cmdutil.Streams, err error) error {
 	case errors.Is(err, os.ErrPermission):
 		return &cmdutil.Failure{Code: cmdutil.ExitFile, Err: err, Hint: "use sudo, or write elsewhere with --to FILE"}
 	case errors.Is(err, app.ErrNotFound):
-		return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: err, Hint: "build Lattice for " +
-			runtime.GOOS + "/" + runtime.GOARCH + " yourself, or ask the brain's administrator to add it"}
+		return &cmdutil.Failure{
+			Code: cmdutil.ExitCommand,
+			Err:  err,
+			Hint: "build Lattice for " +
+				runtime.GOOS + "/" + runtime.GOARCH + " yourself, or ask the brain's administrator to add it",
+		}
 	}
 	return err
 }

@@ -281,8 +281,11 @@ func readToken(st *cmdutil.Streams, f targetFlags, old string) (string, error) {
 
 	token = strings.TrimSpace(token)
 	if token == "" || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
-		return "", &cmdutil.Failure{Code: cmdutil.ExitBadTarget, Err: errors.New("invalid token: it is empty or malformed"),
-			Hint: "pass it with --token-file FILE; an admin can send you an invitation with 'ltc user invite NAME'"}
+		return "", &cmdutil.Failure{
+			Code: cmdutil.ExitBadTarget,
+			Err:  errors.New("invalid token: it is empty or malformed"),
+			Hint: "pass it with --token-file FILE; an admin can send you an invitation with 'ltc user invite NAME'",
+		}
 	}
 	return token, nil
 }

@@ -61,8 +61,14 @@ func (c *call) withRecord(st app.Status, known map[string]appRecord) cfApp {
 	if !ok || (!rec.Since.IsZero() && !rec.Since.Equal(st.App.CreatedAt)) {
 		name, _ := app.SplitName(st.App.Name)
 		rec = appRecord{
-			GUID: c.derive("app", st.App.Name, st.App.CreatedAt.String()), Name: name, App: st.App.Name, Started: true,
-			CreatedAt: st.App.CreatedAt, UpdatedAt: st.App.CreatedAt, Since: st.App.CreatedAt, Lifecycle: "docker",
+			GUID:      c.derive("app", st.App.Name, st.App.CreatedAt.String()),
+			Name:      name,
+			App:       st.App.Name,
+			Started:   true,
+			CreatedAt: st.App.CreatedAt,
+			UpdatedAt: st.App.CreatedAt,
+			Since:     st.App.CreatedAt,
+			Lifecycle: "docker",
 		}
 		c.names.m.Store(rec.GUID, st.App.Name)
 	}

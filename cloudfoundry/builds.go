@@ -18,8 +18,16 @@ func (c *call) buildsOf(a cfApp) []buildRecord {
 	all := c.builds.where(func(b buildRecord) bool { return b.App == a.GUID })
 	slices.SortFunc(all, func(x, y buildRecord) int { return y.CreatedAt.Compare(x.CreatedAt) })
 	if a.Droplet == "" && a.status != nil {
-		all = append(all, buildRecord{GUID: c.derive("build", a.GUID), App: a.GUID, Package: c.derive("package", a.GUID),
-			Droplet: c.derive("droplet", a.GUID), Image: a.status.App.Image, State: "STAGED", CreatedAt: a.CreatedAt, Metadata: a.BuildMetadata})
+		all = append(all, buildRecord{
+			GUID:      c.derive("build", a.GUID),
+			App:       a.GUID,
+			Package:   c.derive("package", a.GUID),
+			Droplet:   c.derive("droplet", a.GUID),
+			Image:     a.status.App.Image,
+			State:     "STAGED",
+			CreatedAt: a.CreatedAt,
+			Metadata:  a.BuildMetadata,
+		})
 	}
 	return all
 }
@@ -122,9 +130,14 @@ func (c *call) buildResource(a cfApp, b buildRecord) buildResource {
 	r := buildResource{
 		common: c.newCommon("builds", b.GUID, "", b.CreatedAt, time.Time{}, b.Metadata,
 			paths{"app": "apps/" + b.App}, relationships{"app": to(b.App)}),
-		State: b.State, Error: nullable(c.buildError(b)), Lifecycle: a.lifecycle(), Package: identifier{b.Package},
+		State:     b.State,
+		Error:     nullable(c.buildError(b)),
+		Lifecycle: a.lifecycle(),
+		Package:   identifier{b.Package},
 		CreatedBy: buildCreator{GUID: c.derive("user", b.User), Name: b.User},
-		MemoryMB:  cmp.Or(b.MemoryMB, app.DefaultBuildMemoryMB), DiskMB: cmp.Or(b.DiskMB, app.DefaultBuildDiskMB), LogRate: -1,
+		MemoryMB:  cmp.Or(b.MemoryMB, app.DefaultBuildMemoryMB),
+		DiskMB:    cmp.Or(b.DiskMB, app.DefaultBuildDiskMB),
+		LogRate:   -1,
 	}
 
 	if b.Droplet != "" {
@@ -174,8 +187,17 @@ func (c *call) createBuild() (any, error) {
 		return nil, err
 	}
 
-	b := buildRecord{GUID: app.NewGUID(), App: a.GUID, Package: p.GUID, Droplet: app.NewGUID(),
-		Image: p.Image, User: c.who.Name, State: "STAGED", CreatedAt: time.Now(), Metadata: in.Metadata}
+	b := buildRecord{
+		GUID:      app.NewGUID(),
+		App:       a.GUID,
+		Package:   p.GUID,
+		Droplet:   app.NewGUID(),
+		Image:     p.Image,
+		User:      c.who.Name,
+		State:     "STAGED",
+		CreatedAt: time.Now(),
+		Metadata:  in.Metadata,
+	}
 	if p.Type == "bits" {
 		b.State = "STAGING"
 		b.Droplet = ""

@@ -118,10 +118,12 @@ func (c *call) deploymentResource(a cfApp, d deploymentRecord) deploymentResourc
 	}
 
 	out := deploymentResource{
-		common: c.newCommon("deployments", d.GUID, "", r.StartedAt, changed, d.Metadata, more, relationships{"app": to(a.GUID)}),
-		Status: deploymentStatus{Value: d.value(a), Reason: d.reason(a)}, Strategy: r.Strategy,
-		Droplet: optionalGUID{nullable(d.Droplet)}, PreviousDroplet: optionalGUID{nullable(d.Previous)},
-		NewProcesses: []processRef{{&a.GUID, new(webProcess)}},
+		common:          c.newCommon("deployments", d.GUID, "", r.StartedAt, changed, d.Metadata, more, relationships{"app": to(a.GUID)}),
+		Status:          deploymentStatus{Value: d.value(a), Reason: d.reason(a)},
+		Strategy:        r.Strategy,
+		Droplet:         optionalGUID{nullable(d.Droplet)},
+		PreviousDroplet: optionalGUID{nullable(d.Previous)},
+		NewProcesses:    []processRef{{&a.GUID, new(webProcess)}},
 	}
 
 	out.Status.Details.LastHealthy = timestamp(changed)

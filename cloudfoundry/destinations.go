@@ -180,8 +180,11 @@ func (r routeRecord) protocol(d destination) string {
 
 func (c *call) destinationBody(r cfRoute, d destination) destinationResource {
 	out := destinationResource{
-		GUID: c.destinationGUID(r, d), Protocol: r.protocol(d), Port: cmp.Or(d.port, cmp.Or(d.app.ports()...), app.DefaultPort),
-		CreatedAt: timestamp(d.app.CreatedAt), UpdatedAt: timestamp(d.app.CreatedAt),
+		GUID:      c.destinationGUID(r, d),
+		Protocol:  r.protocol(d),
+		Port:      cmp.Or(d.port, cmp.Or(d.app.ports()...), app.DefaultPort),
+		CreatedAt: timestamp(d.app.CreatedAt),
+		UpdatedAt: timestamp(d.app.CreatedAt),
 	}
 	out.App.GUID = d.app.appGUID()
 	out.App.Process.Type = d.app.processType()

@@ -94,8 +94,12 @@ type domainResource struct {
 
 func (c *call) domainResource(d domainRecord) domainResource {
 	guid := c.derive("domain", d.Name)
-	out := domainResource{Internal: d.Internal, Protocols: []string{"http"}, common: c.newCommon("domains", guid, d.Name, d.CreatedAt,
-		time.Time{}, d.Metadata, paths{"route_reservations": "domains/" + guid + "/route_reservations"}, nil)}
+	out := domainResource{
+		Internal:  d.Internal,
+		Protocols: []string{"http"},
+		common: c.newCommon("domains", guid, d.Name, d.CreatedAt,
+			time.Time{}, d.Metadata, paths{"route_reservations": "domains/" + guid + "/route_reservations"}, nil),
+	}
 	out.Relationships.Org = to(d.Org)
 	out.Relationships.Shared = toMany(nil)
 	if d.TCP {

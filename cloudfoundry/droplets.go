@@ -50,8 +50,11 @@ func (c *call) dropletResource(a cfApp, b buildRecord) dropletResource {
 	}
 
 	r := dropletResource{
-		common: c.newCommon("droplets", b.Droplet, "", b.CreatedAt, time.Time{}, b.DropletMetadata, links, relationships{"app": to(b.App)}),
-		State:  b.State, Error: nullable(c.buildError(b)), Lifecycle: dropletLifecycle{Type: a.Lifecycle}, Image: b.Image,
+		common:       c.newCommon("droplets", b.Droplet, "", b.CreatedAt, time.Time{}, b.DropletMetadata, links, relationships{"app": to(b.App)}),
+		State:        b.State,
+		Error:        nullable(c.buildError(b)),
+		Lifecycle:    dropletLifecycle{Type: a.Lifecycle},
+		Image:        b.Image,
 		ProcessTypes: b.processTypes(),
 	}
 	if b.State == "STAGING" {

@@ -70,8 +70,16 @@ func (c *call) identity(a cfApp) identity {
 	s := c.projectSpace(a.project())
 	o, _ := c.orgs.get(s.Org)
 	return identity{
-		ApplicationID: a.GUID, ApplicationName: a.Name, Name: a.Name, API: c.url(""), ProcessID: a.GUID, ProcessType: "web",
-		SpaceID: s.GUID, SpaceName: s.Name, OrgID: s.Org, OrgName: cmp.Or(o.Name, firstOrg),
+		ApplicationID:   a.GUID,
+		ApplicationName: a.Name,
+		Name:            a.Name,
+		API:             c.url(""),
+		ProcessID:       a.GUID,
+		ProcessType:     "web",
+		SpaceID:         s.GUID,
+		SpaceName:       s.Name,
+		OrgID:           s.Org,
+		OrgName:         cmp.Or(o.Name, firstOrg),
 	}
 }
 

@@ -128,9 +128,13 @@ func (c *call) eventResource(a cfApp, e app.Event, kind string) eventResource {
 	target := eventParty{a.GUID, "app", a.Name}
 	space := c.spaceOf(a)
 	r := eventResource{
-		common: c.newCommon("audit_events", guid, "", e.At, time.Time{}, metadata{}, nil, nil),
-		Type:   kind, Actor: target, Target: target, Data: eventData{Reason: e.Message},
-		Space: identifier{space}, Organization: identifier{c.orgOf(space)},
+		common:       c.newCommon("audit_events", guid, "", e.At, time.Time{}, metadata{}, nil, nil),
+		Type:         kind,
+		Actor:        target,
+		Target:       target,
+		Data:         eventData{Reason: e.Message},
+		Space:        identifier{space},
+		Organization: identifier{c.orgOf(space)},
 	}
 	if e.Actor != "" {
 		r.Actor = eventParty{c.derive("user", e.Actor), "user", e.Actor}

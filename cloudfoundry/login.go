@@ -62,10 +62,21 @@ type tokenClaims struct {
 func (s *Server) newToken(who api.LoginSession, session string) string {
 	user := s.derive("user", who.Name)
 	claims, _ := json.Marshal(tokenClaims{ // strings and numbers can always be encoded
-		ID: s.derive("session", who.ExpiresAt.String()), Subject: user, UserID: user, UserName: who.Name, Email: who.Name,
-		Origin: "uaa", ClientID: "cf", CID: "cf", GrantType: "password",
-		Scope: scopes(who), Audience: []string{"cloud_controller", "openid", "cf"},
-		Zone: "uaa", Revocable: true, IssuedAt: time.Now().Unix(), ExpiresAt: who.ExpiresAt.Unix(),
+		ID:        s.derive("session", who.ExpiresAt.String()),
+		Subject:   user,
+		UserID:    user,
+		UserName:  who.Name,
+		Email:     who.Name,
+		Origin:    "uaa",
+		ClientID:  "cf",
+		CID:       "cf",
+		GrantType: "password",
+		Scope:     scopes(who),
+		Audience:  []string{"cloud_controller", "openid", "cf"},
+		Zone:      "uaa",
+		Revocable: true,
+		IssuedAt:  time.Now().Unix(),
+		ExpiresAt: who.ExpiresAt.Unix(),
 	})
 	return jwtHeader + "." + base64.RawURLEncoding.EncodeToString(claims) + "." + base64.RawURLEncoding.EncodeToString([]byte(session))
 }
@@ -93,9 +104,12 @@ type loginBody struct {
 
 // loginPage tells the client what to ask the user for.
 func loginPage(*call) (any, error) {
-	body := loginBody{Zone: "uaa", Prompts: map[string][2]string{
-		"username": {"text", "Username"}, "password": {"password", "Password (of admin: the admin token)"},
-	}}
+	body := loginBody{
+		Zone: "uaa",
+		Prompts: map[string][2]string{
+			"username": {"text", "Username"}, "password": {"password", "Password (of admin: the admin token)"},
+		},
+	}
 	body.App.Version = "77.0.0"
 	return body, nil
 }
@@ -160,8 +174,12 @@ func (c *call) issueToken() (any, error) {
 
 	token := c.newToken(who, session)
 	return tokenBody{
-		AccessToken: token, RefreshToken: token, Type: "bearer", ExpiresIn: int(time.Until(who.ExpiresAt).Seconds()),
-		Scope: strings.Join(scopes(who), " "), ID: c.derive("session", who.ExpiresAt.String()),
+		AccessToken:  token,
+		RefreshToken: token,
+		Type:         "bearer",
+		ExpiresIn:    int(time.Until(who.ExpiresAt).Seconds()),
+		Scope:        strings.Join(scopes(who), " "),
+		ID:           c.derive("session", who.ExpiresAt.String()),
 	}, nil
 }
 

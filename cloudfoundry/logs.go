@@ -38,9 +38,12 @@ func (c *call) logQuery() (logQuery, error) {
 	types := strings.ToUpper(strings.Join(c.query["envelope_types"], ","))
 	all := types == "" || strings.Contains(types, "ANY")
 	q := logQuery{
-		start: nanoseconds(c.query.Get("start_time"), 0), end: nanoseconds(c.query.Get("end_time"), endOfTime), limit: min(limit, maxLogLines),
+		start:      nanoseconds(c.query.Get("start_time"), 0),
+		end:        nanoseconds(c.query.Get("end_time"), endOfTime),
+		limit:      min(limit, maxLogLines),
 		descending: c.query.Get("descending") == "true",
-		logs:       all || strings.Contains(types, "LOG"), gauges: all || strings.Contains(types, "GAUGE"),
+		logs:       all || strings.Contains(types, "LOG"),
+		gauges:     all || strings.Contains(types, "GAUGE"),
 	}
 	// cf follows a log from one second before its newest envelope. That must be before the first line of a build that is
 	// about to begin, see shownAfter.
@@ -102,8 +105,13 @@ func (c *call) logSourceOf(a cfApp) logSource {
 	space := c.projectSpace(a.project())
 	org, _ := c.orgs.get(space.Org)
 	return logSource{tags: envelopeTags{
-		SourceID: a.GUID, AppID: a.GUID, AppName: a.Name, SpaceID: space.GUID, SpaceName: space.Name,
-		OrgID: space.Org, OrgName: cmp.Or(org.Name, firstOrg),
+		SourceID:  a.GUID,
+		AppID:     a.GUID,
+		AppName:   a.Name,
+		SpaceID:   space.GUID,
+		SpaceName: space.Name,
+		OrgID:     space.Org,
+		OrgName:   cmp.Or(org.Name, firstOrg),
 	}}
 }
 

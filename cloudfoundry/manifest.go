@@ -196,9 +196,14 @@ func (c *call) planApp(s spaceRecord, m manifestApp) (func() error, error) {
 
 	a, missing := first(all, "App", func(a cfApp) bool { return a.project() == s.Project && strings.EqualFold(a.Name, m.Name) })
 	if missing != nil {
-		a.appRecord = appRecord{Name: m.Name, App: app.JoinName(toLabel(m.Name), s.Project), Lifecycle: "buildpack", Change: appChange{
-			Routing: &app.Routing{NoRoutes: true},
-		}}
+		a.appRecord = appRecord{
+			Name:      m.Name,
+			App:       app.JoinName(toLabel(m.Name), s.Project),
+			Lifecycle: "buildpack",
+			Change: appChange{
+				Routing: &app.Routing{NoRoutes: true},
+			},
+		}
 	}
 
 	trial := a

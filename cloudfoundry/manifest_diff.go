@@ -64,11 +64,15 @@ type appState struct {
 func (c *call) stateOf(a cfApp, bindings []binding) (appState, error) {
 	routes, err := c.routesOf([]cfApp{a})
 	next := a.next()
-	s := appState{routes: map[string]settings{}, services: map[string]settings{}, fields: settings{
-		"lifecycle": a.Lifecycle, "stack": cmp.Or(a.Stack, defaultStack), "docker": settings{"image": orNil(next.Image)},
-		"env": toSettings(a.variables()), "features": settings{"ssh": !a.NoSSH, "revisions": true}, "no-route": len(routes) == 0,
-		"metadata": settings{"labels": toSettings(a.Metadata.Labels), "annotations": toSettings(a.Metadata.Annotations)},
-	}}
+	s := appState{
+		routes:   map[string]settings{},
+		services: map[string]settings{},
+		fields: settings{
+			"lifecycle": a.Lifecycle, "stack": cmp.Or(a.Stack, defaultStack), "docker": settings{"image": orNil(next.Image)},
+			"env": toSettings(a.variables()), "features": settings{"ssh": !a.NoSSH, "revisions": true}, "no-route": len(routes) == 0,
+			"metadata": settings{"labels": toSettings(a.Metadata.Labels), "annotations": toSettings(a.Metadata.Annotations)},
+		},
+	}
 	s.fields["buildpacks"] = orEmpty(a.Buildpacks)
 	s.fields["buildpack"] = orNil(strings.Join(a.Buildpacks, ", "))
 	s.processes = map[string]settings{}

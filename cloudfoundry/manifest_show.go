@@ -131,8 +131,12 @@ func newShownApp(a cfApp, routes []cfRoute, bindings []binding) shownApp {
 // showProcessSettings describes the Lattice app of a process, without the type.
 func showProcessSettings(next app.App) shownProcess {
 	p := shownProcess{
-		Command: startCommand(next), User: next.User, Instances: next.Instances, Timeout: wholeSeconds(next.StartTimeout),
-		Memory: fmt.Sprint(next.MemoryMB, "M"), DiskQuota: fmt.Sprint(next.DiskMB, "M"),
+		Command:   startCommand(next),
+		User:      next.User,
+		Instances: next.Instances,
+		Timeout:   wholeSeconds(next.StartTimeout),
+		Memory:    fmt.Sprint(next.MemoryMB, "M"),
+		DiskQuota: fmt.Sprint(next.DiskMB, "M"),
 	}
 	if next.LogRateLimit != nil {
 		p.LogRate = logRateText(*next.LogRateLimit)

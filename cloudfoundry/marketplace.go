@@ -49,8 +49,11 @@ func (c *call) offeringResource(t app.ServiceTemplate) offeringResource {
 	return offeringResource{
 		common: c.newCommon("service_offerings", guid, t.Name, time.Time{}, time.Time{}, metadata{},
 			paths{"service_plans": "service_plans?service_offering_guids=" + guid}, relationships{"service_broker": to(c.derive("broker"))}),
-		Description: t.Description, Available: true, Tags: orEmpty(t.Tags), Requires: []string{},
-		Catalog: brokerCatalog{guid, map[string]bool{"bindable": true, "instances_retrievable": true}},
+		Description: t.Description,
+		Available:   true,
+		Tags:        orEmpty(t.Tags),
+		Requires:    []string{},
+		Catalog:     brokerCatalog{guid, map[string]bool{"bindable": true, "instances_retrievable": true}},
 	}
 }
 
@@ -60,8 +63,12 @@ func (c *call) planResource(t app.ServiceTemplate) planResource {
 	return planResource{
 		common: c.newCommon("service_plans", guid, app.ServicePlan, time.Time{}, time.Time{}, metadata{},
 			paths{"service_offering": "service_offerings/" + offering}, relationships{"service_offering": to(offering)}),
-		Description: "One instance of " + t.Image + " with a volume", Available: true, Visibility: "public", Free: true, Costs: []empty{},
-		Catalog: brokerCatalog{guid, map[string]bool{"bindable": true}},
+		Description: "One instance of " + t.Image + " with a volume",
+		Available:   true,
+		Visibility:  "public",
+		Free:        true,
+		Costs:       []empty{},
+		Catalog:     brokerCatalog{guid, map[string]bool{"bindable": true}},
 	}
 }
 

@@ -26,7 +26,12 @@ func (c *call) packagesOf(a cfApp) []packageRecord {
 	slices.SortFunc(all, func(x, y packageRecord) int { return y.CreatedAt.Compare(x.CreatedAt) })
 	if len(all) == 0 && a.status != nil {
 		all = append(all, packageRecord{
-			GUID: c.derive("package", a.GUID), App: a.GUID, Type: "docker", Image: a.status.App.Image, State: "READY", CreatedAt: a.CreatedAt,
+			GUID:      c.derive("package", a.GUID),
+			App:       a.GUID,
+			Type:      "docker",
+			Image:     a.status.App.Image,
+			State:     "READY",
+			CreatedAt: a.CreatedAt,
 		})
 	}
 	return all
@@ -60,7 +65,9 @@ func (c *call) packageResource(p packageRecord) packageResource {
 		common: c.newCommon("packages", p.GUID, "", p.CreatedAt, time.Time{}, p.Metadata, paths{
 			"app": "apps/" + p.App, "upload": "packages/" + p.GUID + "/upload", "download": "packages/" + p.GUID + "/download",
 		}, relationships{"app": to(p.App)}),
-		Type: p.Type, State: p.State, Data: bitsData{Checksum: checksum{"sha256", nullable(p.Checksum)}},
+		Type:  p.Type,
+		State: p.State,
+		Data:  bitsData{Checksum: checksum{"sha256", nullable(p.Checksum)}},
 	}
 
 	if p.Type == "docker" {
@@ -126,8 +133,16 @@ func (c *call) createPackage() (any, error) {
 		return nil, err
 	}
 
-	p := packageRecord{GUID: app.NewGUID(), App: a.GUID, Type: in.Type, Image: in.Data.Image,
-		Username: in.Data.Username, State: "READY", CreatedAt: time.Now(), Metadata: in.Metadata}
+	p := packageRecord{
+		GUID:      app.NewGUID(),
+		App:       a.GUID,
+		Type:      in.Type,
+		Image:     in.Data.Image,
+		Username:  in.Data.Username,
+		State:     "READY",
+		CreatedAt: time.Now(),
+		Metadata:  in.Metadata,
+	}
 	if p.Type == "bits" {
 		p.State = "AWAITING_UPLOAD"
 	}

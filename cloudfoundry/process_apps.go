@@ -94,7 +94,13 @@ func (a *cfApp) newProcess(kind string) (cfApp, error) {
 	now := time.Now()
 	a.processes = slices.Clone(a.processes)
 	a.attach(appRecord{
-		GUID: guid, Parent: a.GUID, Type: kind, App: processAppName(a.App, kind, guid), Pushed: true, CreatedAt: now, UpdatedAt: now,
+		GUID:      guid,
+		Parent:    a.GUID,
+		Type:      kind,
+		App:       processAppName(a.App, kind, guid),
+		Pushed:    true,
+		CreatedAt: now,
+		UpdatedAt: now,
 	}, nil)
 	return a.processOfType(kind)
 }

@@ -152,10 +152,19 @@ func statsOf(in app.Instance, now time.Time) *containerStats {
 	}
 
 	return &containerStats{
-		GUID: in.GUID, Host: cmp.Or(in.IP, in.Host), InternalIP: in.IP, Ports: ports,
-		MemoryQuota: int64(in.MemoryMB) << 20, DiskQuota: int64(in.DiskMB) << 20, FilesQuota: app.DefaultOpenFiles,
+		GUID:        in.GUID,
+		Host:        cmp.Or(in.IP, in.Host),
+		InternalIP:  in.IP,
+		Ports:       ports,
+		MemoryQuota: int64(in.MemoryMB) << 20,
+		DiskQuota:   int64(in.DiskMB) << 20,
+		FilesQuota:  app.DefaultOpenFiles,
 		Usage: instanceUsage{
-			Time: timestamp(now), CPU: in.CPUPercent / 100, CPUEntitlement: in.CPUPercent / 100, Memory: in.MemoryBytes, Disk: in.DiskBytes,
+			Time:           timestamp(now),
+			CPU:            in.CPUPercent / 100,
+			CPUEntitlement: in.CPUPercent / 100,
+			Memory:         in.MemoryBytes,
+			Disk:           in.DiskBytes,
 		},
 	}
 }

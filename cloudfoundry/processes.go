@@ -116,9 +116,16 @@ func (c *call) processResource(a, p cfApp) processResource {
 			"scale": "processes/" + p.GUID + "/actions/scale", "app": "apps/" + a.GUID,
 			"space": "spaces/" + c.spaceOf(a), "stats": "processes/" + p.GUID + "/stats",
 		}, relationships{"app": to(a.GUID), "revision": to(revision)}),
-		Type: p.processType(), Version: c.derive("version", p.GUID), Command: nullable(c.commandOf(a, p)), User: next.User,
-		Instances: next.Instances, MemoryMB: next.MemoryMB, DiskMB: next.DiskMB, LogRate: fromLogRateLimit(next.LogRateLimit),
-		HealthCheck: showCheck(next.Check, next.StartTimeout), Readiness: showCheck(*cmp.Or(next.Readiness, &app.Check{Type: app.CheckNone}), 0),
+		Type:        p.processType(),
+		Version:     c.derive("version", p.GUID),
+		Command:     nullable(c.commandOf(a, p)),
+		User:        next.User,
+		Instances:   next.Instances,
+		MemoryMB:    next.MemoryMB,
+		DiskMB:      next.DiskMB,
+		LogRate:     fromLogRateLimit(next.LogRateLimit),
+		HealthCheck: showCheck(next.Check, next.StartTimeout),
+		Readiness:   showCheck(*cmp.Or(next.Readiness, &app.Check{Type: app.CheckNone}), 0),
 	}
 
 	if c.query.Has("embed") && c.matches("embed", "process_instances") {

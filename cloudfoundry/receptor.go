@@ -231,9 +231,18 @@ func runAction(command, args []string) (a diegoAction) {
 
 func newDiegoContainer(a app.App, r diegoRecord) diegoContainer {
 	d := diegoContainer{
-		Domain: r.Domain, Annotation: r.Annotation, RootFS: rootFS(a.Image), Env: []diegoVariable{}, Action: runAction(a.Command, a.Args),
-		MemoryMB: a.MemoryMB, DiskMB: a.DiskMB, CPUWeight: a.CPUWeight, Privileged: a.Privileged,
-		LogGUID: a.Name, LogSource: app.SourceApp, MetricsGUID: a.Name,
+		Domain:      r.Domain,
+		Annotation:  r.Annotation,
+		RootFS:      rootFS(a.Image),
+		Env:         []diegoVariable{},
+		Action:      runAction(a.Command, a.Args),
+		MemoryMB:    a.MemoryMB,
+		DiskMB:      a.DiskMB,
+		CPUWeight:   a.CPUWeight,
+		Privileged:  a.Privileged,
+		LogGUID:     a.Name,
+		LogSource:   app.SourceApp,
+		MetricsGUID: a.Name,
 	}
 	d.Action.Run.Dir = a.Dir
 	d.Action.Run.User = a.User
@@ -274,8 +283,15 @@ func (c *call) diegoTask(t app.Task) diegoTask {
 	state, reason := taskState(t)
 	return diegoTask{
 		diegoContainer: newDiegoContainer(t.App, c.diegoOf(t.Name, t.CreatedAt, defaultDiegoDomain)),
-		GUID:           t.Name, ResultFile: t.ResultFile, CallbackURL: t.CallbackURL, Cell: t.Cell(), CreatedAt: t.CreatedAt.UnixNano(),
-		State: string(t.State), Failed: t.Failed || state == "FAILED", FailureReason: reason, Result: t.Result,
+		GUID:           t.Name,
+		ResultFile:     t.ResultFile,
+		CallbackURL:    t.CallbackURL,
+		Cell:           t.Cell(),
+		CreatedAt:      t.CreatedAt.UnixNano(),
+		State:          string(t.State),
+		Failed:         t.Failed || state == "FAILED",
+		FailureReason:  reason,
+		Result:         t.Result,
 	}
 }
 

@@ -152,8 +152,14 @@ func (c *call) desiredLRP(l lrp) desiredLRP {
 	}
 
 	return desiredLRP{
-		diegoContainer: newDiegoContainer(a, l.diego), GUID: l.guid, Instances: a.Instances, Ports: orEmpty(l.ports()), Routes: routes,
-		Monitor: monitor(a.Check, primary), StartTimeout: int(time.Duration(a.StartTimeout).Seconds()), Tag: modificationTag{l.GUID, a.Revision},
+		diegoContainer: newDiegoContainer(a, l.diego),
+		GUID:           l.guid,
+		Instances:      a.Instances,
+		Ports:          orEmpty(l.ports()),
+		Routes:         routes,
+		Monitor:        monitor(a.Check, primary),
+		StartTimeout:   int(time.Duration(a.StartTimeout).Seconds()),
+		Tag:            modificationTag{l.GUID, a.Revision},
 	}
 }
 
@@ -207,8 +213,17 @@ func (l lrp) instances() []actualLRP {
 		}
 
 		actual := actualLRP{
-			Process: l.guid, Instance: in.GUID, Cell: in.Cell, Domain: l.diego.Domain, Index: in.Index, Address: in.IP, Ports: []diegoPort{},
-			State: string(in.State), Crashes: in.Crashes, Since: in.Since.UnixNano(), Tag: modificationTag{in.ID, uint64(in.Crashes)},
+			Process:  l.guid,
+			Instance: in.GUID,
+			Cell:     in.Cell,
+			Domain:   l.diego.Domain,
+			Index:    in.Index,
+			Address:  in.IP,
+			Ports:    []diegoPort{},
+			State:    string(in.State),
+			Crashes:  in.Crashes,
+			Since:    in.Since.UnixNano(),
+			Tag:      modificationTag{in.ID, uint64(in.Crashes)},
 		}
 		for _, p := range in.Ports {
 			actual.Ports = append(actual.Ports, diegoPort{p.Container, p.Container})

@@ -87,8 +87,11 @@ func (c *call) revisionResource(a cfApp, r app.Revision, past processCommands) r
 		common: c.newCommon("revisions", guid, "", r.At, time.Time{}, a.RevisionMetadata[r.App.Revision], paths{
 			"app": "apps/" + a.GUID, "environment_variables": "revisions/" + guid + "/environment_variables",
 		}, relationships{"app": to(a.GUID)}),
-		Version: r.App.Revision, Description: r.Cause, Deployable: true,
-		Droplet: optionalGUID{nullable(c.buildWith(a, r.App.Image).Droplet)}, Processes: processes,
+		Version:     r.App.Revision,
+		Description: r.Cause,
+		Deployable:  true,
+		Droplet:     optionalGUID{nullable(c.buildWith(a, r.App.Image).Droplet)},
+		Processes:   processes,
 	}
 }
 

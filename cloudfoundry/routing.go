@@ -168,8 +168,13 @@ func (c *call) routeResource(r cfRoute) routeResource {
 		common: c.newCommon("routes", guid, "", r.CreatedAt, time.Time{}, r.Metadata,
 			paths{"space": "spaces/" + r.Space, "destinations": "routes/" + guid + "/destinations", "domain": "domains/" + domain},
 			relationships{"space": to(r.Space), "domain": to(domain)}),
-		Protocol: "http", Host: r.Host, Path: r.Path, Port: nullable(r.Port), URL: r.url(),
-		Destinations: c.destinationList(r), Options: balancing{r.Balance, r.HashHeader},
+		Protocol:     "http",
+		Host:         r.Host,
+		Path:         r.Path,
+		Port:         nullable(r.Port),
+		URL:          r.url(),
+		Destinations: c.destinationList(r),
+		Options:      balancing{r.Balance, r.HashHeader},
 	}
 
 	if r.Port != 0 {
@@ -286,8 +291,16 @@ func (c *call) createRoute() (any, error) {
 // claimRoute returns a route that a space already has or may take, without storing anything. The error is
 // app.ErrInvalid if the route belongs to somebody else.
 func (c *call) claimRoute(s spaceRecord, d domainRecord, in routeRequest) (r routeRecord, exists bool, err error) {
-	r = routeRecord{Host: strings.ToLower(in.Host), Domain: d.Name, Path: strings.TrimRight(in.Path, "/"),
-		Port: in.Port, Internal: d.Internal, Space: s.GUID, Metadata: in.Metadata, CreatedAt: time.Now()}
+	r = routeRecord{
+		Host:      strings.ToLower(in.Host),
+		Domain:    d.Name,
+		Path:      strings.TrimRight(in.Path, "/"),
+		Port:      in.Port,
+		Internal:  d.Internal,
+		Space:     s.GUID,
+		Metadata:  in.Metadata,
+		CreatedAt: time.Now(),
+	}
 	known, err := c.route(c.routeGUID(r))
 	if err == nil && known.Space == s.GUID {
 		r = known.routeRecord
@@ -317,7 +330,9 @@ func (c *call) claimRoute(s spaceRecord, d domainRecord, in routeRequest) (r rou
 
 	// Lattice knows the apps that the user doesn't see, and what the project may use.
 	trial := app.App{
-		Name: app.JoinName(app.TaskName("route"), s.Project), Spec: app.Spec{Image: anyImage}, Routing: app.Routing{NoRoutes: true},
+		Name:    app.JoinName(app.TaskName("route"), s.Project),
+		Spec:    app.Spec{Image: anyImage},
+		Routing: app.Routing{NoRoutes: true},
 	}
 	trial.Routing = c.withRoute(trial, r, &destination{})
 	_, err = c.lattice.DryRunCreate(c.r.Context(), trial)

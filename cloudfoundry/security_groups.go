@@ -170,7 +170,11 @@ func (s *Server) allGroups() []securityGroup {
 	if _, changed := s.groups.get(guid); !changed {
 		everywhere := groupScope{Global: true}
 		all = append(all, securityGroup{
-			GUID: guid, Name: allowAll, Rules: []securityRule{{Protocol: "all", Destination: "0.0.0.0/0"}}, Running: everywhere, Staging: everywhere,
+			GUID:    guid,
+			Name:    allowAll,
+			Rules:   []securityRule{{Protocol: "all", Destination: "0.0.0.0/0"}},
+			Running: everywhere,
+			Staging: everywhere,
 		})
 	}
 	return all
@@ -211,8 +215,9 @@ type groupPhases struct {
 
 func (c *call) groupResource(g securityGroup) groupResource {
 	return groupResource{
-		common: c.newCommon("security_groups", g.GUID, g.Name, g.CreatedAt, time.Time{}, metadata{}, nil, nil),
-		Rules:  orEmpty(g.Rules), Global: groupPhases{g.Running.Global, g.Staging.Global},
+		common:        c.newCommon("security_groups", g.GUID, g.Name, g.CreatedAt, time.Time{}, metadata{}, nil, nil),
+		Rules:         orEmpty(g.Rules),
+		Global:        groupPhases{g.Running.Global, g.Staging.Global},
 		Relationships: map[string]refs{"running_spaces": toMany(g.Running.Spaces), "staging_spaces": toMany(g.Staging.Spaces)},
 	}
 }
@@ -263,8 +268,12 @@ func (c *call) setGroup() (any, error) {
 	}
 
 	err := c.decode(&in)
-	g := securityGroup{GUID: app.NewGUID(), CreatedAt: time.Now(),
-		Running: groupScope{Spaces: in.Relationships.Running.guids()}, Staging: groupScope{Spaces: in.Relationships.Staging.guids()}}
+	g := securityGroup{
+		GUID:      app.NewGUID(),
+		CreatedAt: time.Now(),
+		Running:   groupScope{Spaces: in.Relationships.Running.guids()},
+		Staging:   groupScope{Spaces: in.Relationships.Staging.guids()},
+	}
 	if err == nil && c.r.Method == http.MethodPatch {
 		g, err = c.pathGroup()
 	}

@@ -86,8 +86,14 @@ func (c *call) buildpacks() (all []buildpackResource, err error) {
 
 	add := func(name, file string) {
 		all = append(all, buildpackResource{
-			common: c.newCommon("buildpacks", c.derive("buildpack", name), name, apiStart, apiStart, metadata{}, nil, nil),
-			State:  "READY", Stack: defaultStack, Filename: file, Position: len(all) + 1, Enabled: true, Locked: true, Lifecycle: "buildpack",
+			common:    c.newCommon("buildpacks", c.derive("buildpack", name), name, apiStart, apiStart, metadata{}, nil, nil),
+			State:     "READY",
+			Stack:     defaultStack,
+			Filename:  file,
+			Position:  len(all) + 1,
+			Enabled:   true,
+			Locked:    true,
+			Lifecycle: "buildpack",
 		})
 	}
 
@@ -130,7 +136,11 @@ type stackResource struct {
 func (c *call) stack() (stackResource, error) {
 	r := stackResource{
 		common:      c.newCommon("stacks", c.derive("stack"), defaultStack, apiStart, apiStart, metadata{}, nil, nil),
-		Description: c.cfg.Builder, State: "ACTIVE", BuildImage: c.cfg.Builder, RunImage: c.cfg.RunImage, Default: true,
+		Description: c.cfg.Builder,
+		State:       "ACTIVE",
+		BuildImage:  c.cfg.Builder,
+		RunImage:    c.cfg.RunImage,
+		Default:     true,
 	}
 	if c.cfg.Builder != buildpacks.AutoBuilder {
 		return r, nil

@@ -151,7 +151,11 @@ func (s *Server) writeSource(w io.Writer, guid string, leaveOut func(name string
 func copyFile(out *tar.Writer, f *zip.File, name string) error {
 	mode := f.Mode()
 	h := &tar.Header{
-		Typeflag: tar.TypeReg, Name: name, Mode: int64(mode.Perm() | 0o600), ModTime: f.Modified, Size: int64(f.UncompressedSize64),
+		Typeflag: tar.TypeReg,
+		Name:     name,
+		Mode:     int64(mode.Perm() | 0o600),
+		ModTime:  f.Modified,
+		Size:     int64(f.UncompressedSize64),
 	}
 	content, err := f.Open()
 	if err != nil {

@@ -119,7 +119,9 @@ func (c *call) stagingRequest(b buildRecord, a cfApp, build app.Build) (r app.Bu
 	build.CloudFoundry = true
 
 	r = app.BuildRequest{
-		Project: project, Platform: buildPlatform(build.Builder, platforms), PreferredMemoryMB: max(app.DefaultBuildMemoryMB, b.MemoryMB),
+		Project:           project,
+		Platform:          buildPlatform(build.Builder, platforms),
+		PreferredMemoryMB: max(app.DefaultBuildMemoryMB, b.MemoryMB),
 	}
 	if build.Inline == "" { // else it only copies files
 		r.PreferredMemoryMB = max(r.PreferredMemoryMB, next.MemoryMB)

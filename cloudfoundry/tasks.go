@@ -77,8 +77,14 @@ func (c *call) taskResource(t taskRecord, now app.Task) taskResource {
 		common: c.newCommon("tasks", t.GUID, t.Name, t.CreatedAt, cmp.Or(now.EndedAt, now.StartedAt), t.Metadata,
 			paths{"app": "apps/" + t.App, "cancel": "tasks/" + t.GUID + "/actions/cancel", "droplet": "droplets/" + t.Droplet},
 			relationships{"app": to(t.App)}),
-		Number: t.Number, Command: t.Command, State: state, MemoryMB: t.MemoryMB, DiskMB: t.DiskMB, User: nullable(t.User), Droplet: t.Droplet,
-		LogRate: fromLogRateLimit(now.App.LogRateLimit),
+		Number:   t.Number,
+		Command:  t.Command,
+		State:    state,
+		MemoryMB: t.MemoryMB,
+		DiskMB:   t.DiskMB,
+		User:     nullable(t.User),
+		Droplet:  t.Droplet,
+		LogRate:  fromLogRateLimit(now.App.LogRateLimit),
 	}
 	r.Result.FailureReason = nullable(reason)
 	return r
@@ -151,8 +157,16 @@ func (c *call) createTask() (any, error) {
 	}
 
 	t := taskRecord{
-		GUID: app.NewGUID(), App: a.GUID, Number: a.Tasks, Command: in.Command, Droplet: b.Droplet, CreatedAt: time.Now(), Metadata: in.Metadata,
-		MemoryMB: cmp.Or(in.MemoryMB, next.MemoryMB), DiskMB: cmp.Or(in.DiskMB, next.DiskMB), User: cmp.Or(in.User, next.User),
+		GUID:      app.NewGUID(),
+		App:       a.GUID,
+		Number:    a.Tasks,
+		Command:   in.Command,
+		Droplet:   b.Droplet,
+		CreatedAt: time.Now(),
+		Metadata:  in.Metadata,
+		MemoryMB:  cmp.Or(in.MemoryMB, next.MemoryMB),
+		DiskMB:    cmp.Or(in.DiskMB, next.DiskMB),
+		User:      cmp.Or(in.User, next.User),
 	}
 	t.Name = cmp.Or(in.Name, fmt.Sprintf("%08x", t.CreatedAt.UnixNano()&0xffffffff))
 	short, project := app.SplitName(a.App)
@@ -180,7 +194,9 @@ func (c *call) createTask() (any, error) {
 	spec.Readiness = nil
 
 	now, err := c.lattice.CreateTask(ctx, app.Task{
-		Name: t.Task, App: app.App{Name: t.Task, Spec: spec}, TaskOptions: app.TaskOptions{TTL: app.Duration(7 * 24 * time.Hour)},
+		Name:        t.Task,
+		App:         app.App{Name: t.Task, Spec: spec},
+		TaskOptions: app.TaskOptions{TTL: app.Duration(7 * 24 * time.Hour)},
 	})
 	if err != nil {
 		return nil, err

@@ -71,7 +71,11 @@ func buildUsage(a usageApp, b buildRecord, t app.Task) []usageEvent {
 	all = append(all, usageEvent{at: t.EndedAt, state: "STAGING_STOPPED", previous: "STAGING", app: a})
 	if n := len(b.Buildpacks); n > 0 && !t.Failed && !t.Cancelled {
 		all = append(all, usageEvent{
-			at: t.EndedAt.Add(time.Nanosecond), state: "BUILDPACK_SET", previous: "STAGING", app: a, buildpack: b.Buildpacks[n-1],
+			at:        t.EndedAt.Add(time.Nanosecond),
+			state:     "BUILDPACK_SET",
+			previous:  "STAGING",
+			app:       a,
+			buildpack: b.Buildpacks[n-1],
 		})
 	}
 	return all
@@ -184,9 +188,11 @@ type usageRef struct {
 
 func (c *call) usageResource(e usageEvent) usageResource {
 	r := usageResource{
-		common: c.newCommon("app_usage_events", c.usageGUID(e), "", e.at, time.Time{}, metadata{}, nil, nil),
-		State:  usageChange[string]{&e.state, nullable(e.previous)}, App: usageRef{nullable(e.app.GUID), &e.app.Name},
-		Space: usageRef{&e.app.Space, &e.app.SpaceName}, Organization: identifier{e.app.Org},
+		common:       c.newCommon("app_usage_events", c.usageGUID(e), "", e.at, time.Time{}, metadata{}, nil, nil),
+		State:        usageChange[string]{&e.state, nullable(e.previous)},
+		App:          usageRef{nullable(e.app.GUID), &e.app.Name},
+		Space:        usageRef{&e.app.Space, &e.app.SpaceName},
+		Organization: identifier{e.app.Org},
 	}
 	switch {
 	case e.task.GUID != "":

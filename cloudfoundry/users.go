@@ -28,8 +28,10 @@ type userResource struct {
 
 func (c *call) userResource(u api.UserStatus) userResource {
 	return userResource{
-		common:   c.newCommon("users", c.derive("user", u.Name), "", u.CreatedAt, u.ChangedAt, metadata{}, nil, nil),
-		Username: u.Name, PresentationName: u.Name, Origin: "uaa",
+		common:           c.newCommon("users", c.derive("user", u.Name), "", u.CreatedAt, u.ChangedAt, metadata{}, nil, nil),
+		Username:         u.Name,
+		PresentationName: u.Name,
+		Origin:           "uaa",
 	}
 }
 
@@ -162,7 +164,10 @@ func (c *call) createLoginUser() (any, error) {
 
 	// Until the user gets a role, there is nothing to see: the project doesn't exist.
 	u, err := c.lattice.AddUser(c.r.Context(), api.UserRequest{
-		Name: strings.ToLower(in.UserName), Password: in.Password, Role: "viewer", Projects: []string{c.noProject()},
+		Name:     strings.ToLower(in.UserName),
+		Password: in.Password,
+		Role:     "viewer",
+		Projects: []string{c.noProject()},
 	})
 	if errors.Is(err, app.ErrExists) {
 		return nil, &uaaError{409, "scim_resource_already_exists", "Username already in use: " + in.UserName}

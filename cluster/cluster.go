@@ -108,8 +108,16 @@ func New(cfg Config) (*Cluster, error) {
 	}
 
 	c := &Cluster{
-		log: cfg.Log, name: cfg.Name, keys: ml.Keyring, peersFile: peersFile(cfg.PeersFile), probeInterval: ml.ProbeInterval,
-		meta: new(atomic.Pointer[[]byte]), current: cfg.Meta, closed: make(chan struct{}), config: ml, holder: cfg.Holder,
+		log:           cfg.Log,
+		name:          cfg.Name,
+		keys:          ml.Keyring,
+		peersFile:     peersFile(cfg.PeersFile),
+		probeInterval: ml.ProbeInterval,
+		meta:          new(atomic.Pointer[[]byte]),
+		current:       cfg.Meta,
+		closed:        make(chan struct{}),
+		config:        ml,
+		holder:        cfg.Holder,
 	}
 	c.table = newMemberTable(cfg.Name, c.peersFile.load(cfg.Log))
 	c.meta.Store(&encoded)

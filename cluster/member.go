@@ -50,9 +50,18 @@ func Cells(members []Member) []app.Cell {
 	cells := make([]app.Cell, 0, len(best))
 	for id, m := range best {
 		cells = append(cells, app.Cell{
-			ID: id, Zone: m.Meta.Zone, Labels: m.Meta.Labels, Address: m.Host,
-			State: m.State, Version: m.Meta.Version, Capacity: m.Meta.Capacity, AllowsPrivileged: m.Meta.AllowsPrivileged, RunsRouter: m.Meta.Router,
-			SlowUntil: m.slowUntil, Platform: m.Meta.Platform, Protocol: m.Meta.Protocol,
+			ID:                id,
+			Zone:              m.Meta.Zone,
+			Labels:            m.Meta.Labels,
+			Address:           m.Host,
+			State:             m.State,
+			Version:           m.Meta.Version,
+			Capacity:          m.Meta.Capacity,
+			AllowsPrivileged:  m.Meta.AllowsPrivileged,
+			RunsRouter:        m.Meta.Router,
+			SlowUntil:         m.slowUntil,
+			Platform:          m.Meta.Platform,
+			Protocol:          m.Meta.Protocol,
 			FloatingAddresses: m.held(),
 		})
 	}

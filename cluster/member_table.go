@@ -39,9 +39,13 @@ type memberTable struct {
 
 func newMemberTable(self string, seeds []string) *memberTable {
 	return &memberTable{
-		self: self, seeds: slices.Clone(seeds),
-		present: map[string]Member{}, gone: map[string]Member{}, conflicts: map[string]string{},
-		rejoinNow: notify.NewSignal(), suspectAdded: notify.NewSignal(),
+		self:         self,
+		seeds:        slices.Clone(seeds),
+		present:      map[string]Member{},
+		gone:         map[string]Member{},
+		conflicts:    map[string]string{},
+		rejoinNow:    notify.NewSignal(),
+		suspectAdded: notify.NewSignal(),
 	}
 }
 

@@ -56,8 +56,16 @@ type wireMeta struct {
 
 func (m Meta) encode() ([]byte, error) {
 	w := wireMeta{
-		API: m.API, Cell: m.Cell, Zone: m.Zone, Labels: m.Labels, Version: m.Version, Platform: m.Platform,
-		MemoryMB: m.Capacity.MemoryMB, DiskMB: m.Capacity.DiskMB, Containers: m.Capacity.Containers, CPUMilli: m.Capacity.CPUMilli,
+		API:              m.API,
+		Cell:             m.Cell,
+		Zone:             m.Zone,
+		Labels:           m.Labels,
+		Version:          m.Version,
+		Platform:         m.Platform,
+		MemoryMB:         m.Capacity.MemoryMB,
+		DiskMB:           m.Capacity.DiskMB,
+		Containers:       m.Capacity.Containers,
+		CPUMilli:         m.Capacity.CPUMilli,
 		Protocol:         app.CurrentProtocol,
 		Router:           m.Router,
 		Floating:         m.Floating,
@@ -130,9 +138,17 @@ func decodeMeta(b []byte) (Meta, error) {
 	}
 
 	return Meta{
-		API: w.API, Cell: w.Cell, Zone: w.Zone, Labels: w.Labels, Version: w.Version, Platform: w.Platform,
+		API:      w.API,
+		Cell:     w.Cell,
+		Zone:     w.Zone,
+		Labels:   w.Labels,
+		Version:  w.Version,
+		Platform: w.Platform,
 		Capacity: app.Resources{
-			MemoryMB: capacity(w.MemoryMB), DiskMB: capacity(w.DiskMB), Containers: capacity(w.Containers), CPUMilli: capacity(w.CPUMilli),
+			MemoryMB:   capacity(w.MemoryMB),
+			DiskMB:     capacity(w.DiskMB),
+			Containers: capacity(w.Containers),
+			CPUMilli:   capacity(w.CPUMilli),
 		},
 		Protocol:         max(w.Protocol, app.UnnumberedProtocol),
 		Router:           w.Router,

@@ -44,8 +44,11 @@ type limitedTransport struct {
 // newTransport opens the ports of cfg. If cfg has no port, a free port is chosen and stored in cfg.
 func newTransport(network netstack.Network, cfg *memberlist.Config) (*limitedTransport, error) {
 	t := &limitedTransport{
-		net: network, log: cfg.Logger,
-		streams: make(chan net.Conn), packets: make(chan *memberlist.Packet), closed: make(chan struct{}),
+		net:     network,
+		log:     cfg.Logger,
+		streams: make(chan net.Conn),
+		packets: make(chan *memberlist.Packet),
+		closed:  make(chan struct{}),
 	}
 	err := t.listen(cfg.BindAddr, cfg.BindPort)
 	for try := 0; err != nil && cfg.BindPort == 0 && try < 10; try++ { // a free TCP port may be in use for UDP

@@ -267,8 +267,16 @@ func (b *Broker) Connect(in context.Context, cell, id string, link sessions.Conn
 
 func (b *Broker) emit(kind string, s *Session, message string) {
 	o := s.order
-	e := app.Event{Kind: kind, App: o.Target.App, Cell: o.Target.Cell, Instance: o.Target.ID,
-		Index: o.Target.Index, GUID: o.Target.GUID, Actor: o.Actor, Message: message}
+	e := app.Event{
+		Kind:     kind,
+		App:      o.Target.App,
+		Cell:     o.Target.Cell,
+		Instance: o.Target.ID,
+		Index:    o.Target.Index,
+		GUID:     o.Target.GUID,
+		Actor:    o.Actor,
+		Message:  message,
+	}
 	if o.Target.Task != nil {
 		e.App = ""
 		e.Task = o.Target.App

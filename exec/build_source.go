@@ -38,8 +38,10 @@ const (
 // dialBuilder connects to the builder in the container.
 func (b *Broker) dialBuilder(ctx context.Context, target app.Instance) (sessions.Conn, error) {
 	order := sessions.Spec{
-		Actor: app.ActorFromContext(ctx), Target: target, NoEvents: true,
-		Request: sessions.Request{Kind: sessions.KindDial, Host: "127.0.0.1", Port: app.BuildPort},
+		Actor:    app.ActorFromContext(ctx),
+		Target:   target,
+		NoEvents: true,
+		Request:  sessions.Request{Kind: sessions.KindDial, Host: "127.0.0.1", Port: app.BuildPort},
 	}
 	for late := time.Now().Add(builderDialTimeout); ; {
 		link, err := b.Open(ctx, ctx, order)

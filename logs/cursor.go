@@ -57,8 +57,15 @@ func (c *cursor) accept(l *app.LogLine, b *builder, now int64) {
 		if c.seq == 0 || c.recovered {
 			return
 		}
-		c.add(&app.LogLine{Index: l.Index, GUID: l.GUID, Seq: l.Seq - 1, At: l.At, Stream: app.Platform, Source: app.SourceLog,
-			Text: fmt.Sprintf("%d lines missing: the cell could not deliver them", missing)}, b, now)
+		c.add(&app.LogLine{
+			Index:  l.Index,
+			GUID:   l.GUID,
+			Seq:    l.Seq - 1,
+			At:     l.At,
+			Stream: app.Platform,
+			Source: app.SourceLog,
+			Text:   fmt.Sprintf("%d lines missing: the cell could not deliver them", missing),
+		}, b, now)
 	}
 
 	c.seq = l.Seq

@@ -67,9 +67,14 @@ const (
 func Open(dir string, keep Retention, log *slog.Logger) (*Store, error) {
 	d := DefaultRetention
 	s := &Store{
-		dir: dir, log: log, opened: time.Now(), last: uint64(time.Now().UnixMicro()),
-		keep: Retention{cmp.Or(keep.Age, d.Age), cmp.Or(keep.AppBytes, d.AppBytes), cmp.Or(keep.TotalBytes, d.TotalBytes)},
-		apps: map[string]*appLog{}, cursors: map[string]*cursor{}, followers: map[*follower]bool{},
+		dir:       dir,
+		log:       log,
+		opened:    time.Now(),
+		last:      uint64(time.Now().UnixMicro()),
+		keep:      Retention{cmp.Or(keep.Age, d.Age), cmp.Or(keep.AppBytes, d.AppBytes), cmp.Or(keep.TotalBytes, d.TotalBytes)},
+		apps:      map[string]*appLog{},
+		cursors:   map[string]*cursor{},
+		followers: map[*follower]bool{},
 	}
 	entries, err := os.ReadDir(dir)
 	if err != nil && !os.IsNotExist(err) {

@@ -61,8 +61,11 @@ func (r *Registry) nameSource(ctx context.Context, name string, dgst digest.Dige
 	size, _ := r.driver.sizeOf(dgst)
 	content := ocispec.Descriptor{MediaType: "application/zip", Digest: dgst, Size: size}
 	data, err := json.Marshal(ocispec.Manifest{
-		Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: ocispec.MediaTypeImageManifest,
-		Config: content, Layers: []ocispec.Descriptor{}, Annotations: map[string]string{ocispec.AnnotationRefName: name},
+		Versioned:   specs.Versioned{SchemaVersion: 2},
+		MediaType:   ocispec.MediaTypeImageManifest,
+		Config:      content,
+		Layers:      []ocispec.Descriptor{},
+		Annotations: map[string]string{ocispec.AnnotationRefName: name},
 	})
 	if err != nil {
 		return err

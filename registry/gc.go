@@ -269,11 +269,15 @@ func (r *Registry) Run(ctx context.Context) error {
 // tell which images are unused.
 func (s *Storage) addCleaners() {
 	add := func(cost diskspace.Cost, ages ...time.Duration) {
-		s.disk.Add(diskspace.Cleaner{Dir: s.dir, Cost: cost, Clean: func(ctx context.Context, enough func() bool) {
-			for i, r := 0, s.term.Load(); r != nil && i < len(ages) && !enough(); i++ {
-				r.collectGarbage(ctx, PruneOptions{UnusedFor: ages[i], diskIsFull: cost == diskspace.Recent})
-			}
-		}})
+		s.disk.Add(diskspace.Cleaner{
+			Dir:  s.dir,
+			Cost: cost,
+			Clean: func(ctx context.Context, enough func() bool) {
+				for i, r := 0, s.term.Load(); r != nil && i < len(ages) && !enough(); i++ {
+					r.collectGarbage(ctx, PruneOptions{UnusedFor: ages[i], diskIsFull: cost == diskspace.Recent})
+				}
+			},
+		})
 	}
 	add(diskspace.Unused, 7*24*time.Hour, 24*time.Hour, 4*time.Hour, time.Hour, 10*time.Minute)
 	add(diskspace.Recent, minAge)

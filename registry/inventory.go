@@ -77,10 +77,19 @@ func (r *Registry) allImages(ctx context.Context) ([]*imageInfo, error) {
 	for _, key := range slices.Sorted(maps.Keys(named.Images)) {
 		repo, dgst := splitImageKey(key)
 		record := named.Images[key]
-		s := &imageInfo{repo: repo, children: record.Children, StoredImage: app.StoredImage{
-			Name: ref{repo: repo}.name(), Digest: dgst.String(), Tags: tags[key], UsedBy: users[key], UsedAt: r.lastUsedAt(key),
-			BuildInfo: r.buildInfoOf(key), Partial: r.driver.lacks(ctx, dgst),
-		}}
+		s := &imageInfo{
+			repo:     repo,
+			children: record.Children,
+			StoredImage: app.StoredImage{
+				Name:      ref{repo: repo}.name(),
+				Digest:    dgst.String(),
+				Tags:      tags[key],
+				UsedBy:    users[key],
+				UsedAt:    r.lastUsedAt(key),
+				BuildInfo: r.buildInfoOf(key),
+				Partial:   r.driver.lacks(ctx, dgst),
+			},
+		}
 		s.subject = cmp.Or(record.Subject, subjectByTag(s.Tags))
 		for _, b := range record.Parts {
 			s.size += b.Size
@@ -156,10 +165,17 @@ func (s *Storage) repoInventory(ctx context.Context, name string, users map[stri
 			return nil // a link to a deleted manifest
 		}
 
-		image := &imageInfo{repo: name, StoredImage: app.StoredImage{
-			Name: x.name(), Digest: d.String(), Tags: tags[d], UsedBy: users[name+"@"+d.String()],
-			Cached: true, UsedAt: s.lastUsedAt(name + "@" + d.String()),
-		}}
+		image := &imageInfo{
+			repo: name,
+			StoredImage: app.StoredImage{
+				Name:   x.name(),
+				Digest: d.String(),
+				Tags:   tags[d],
+				UsedBy: users[name+"@"+d.String()],
+				Cached: true,
+				UsedAt: s.lastUsedAt(name + "@" + d.String()),
+			},
+		}
 		setSize(ctx, image, m, sizeOf)
 		all = append(all, image)
 		return nil

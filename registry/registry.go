@@ -111,8 +111,11 @@ type Registry struct {
 // Open opens the registry for a term. Close each Registry before opening the next.
 func Open(cfg Config) (*Registry, error) {
 	r := &Registry{
-		Storage: cfg.Storage, cfg: cfg,
-		clients: map[string]cachedClient{}, downloads: map[string]*download{}, layerHolders: map[string][]holder{},
+		Storage:      cfg.Storage,
+		cfg:          cfg,
+		clients:      map[string]cachedClient{},
+		downloads:    map[string]*download{},
+		layerHolders: map[string][]holder{},
 	}
 	r.requests.PerKey = maxRequests
 	r.lookups.PerKey = maxLookups

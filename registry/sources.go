@@ -218,17 +218,20 @@ func (r *Registry) dialer(projects []string) egress.Dialer {
 		return egress.Dialer{Net: r.cfg.Net}
 	}
 
-	return egress.Dialer{Net: r.cfg.Net, Check: func(protocol string, to netip.AddrPort) (err error) {
-		for _, project := range projects {
-			if err = r.cfg.CheckDestination(project, protocol, to); err == nil {
-				return nil
+	return egress.Dialer{
+		Net: r.cfg.Net,
+		Check: func(protocol string, to netip.AddrPort) (err error) {
+			for _, project := range projects {
+				if err = r.cfg.CheckDestination(project, protocol, to); err == nil {
+					return nil
+				}
 			}
-		}
-		if len(projects) > 1 { // the error would name a project to the others
-			err = fmt.Errorf("the rules for outgoing connections don't allow %v", to)
-		}
-		return refusedError(err.Error())
-	}}
+			if len(projects) > 1 { // the error would name a project to the others
+				err = fmt.Errorf("the rules for outgoing connections don't allow %v", to)
+			}
+			return refusedError(err.Error())
+		},
+	}
 }
 
 // cacheClient remembers the client of a source, or with nil that the source failed.

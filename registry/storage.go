@@ -85,8 +85,14 @@ func OpenStorage(cfg StorageConfig) (*Storage, error) {
 	}
 
 	s := &Storage{
-		dir: cfg.Dir, disk: cfg.Disk, log: cfg.Log, name: cfg.Name, brains: cfg.Brains, client: cfg.Client,
-		uploads: uploadTable{byOwner: map[string][]*upload{}}, stopFollowing: func() {},
+		dir:           cfg.Dir,
+		disk:          cfg.Disk,
+		log:           cfg.Log,
+		name:          cfg.Name,
+		brains:        cfg.Brains,
+		client:        cfg.Client,
+		uploads:       uploadTable{byOwner: map[string][]*upload{}},
+		stopFollowing: func() {},
 	}
 
 	s.openUploads.PerKey = 1

@@ -275,8 +275,13 @@ func (r *Registry) TagBuild(ctx context.Context, project, name, built string) er
 	}
 
 	t := projectTag{
-		Project: project, Name: x.String(), Repo: to.repo, Digest: to.digest, At: time.Now().UTC(),
-		By: who.Actor(), Restricted: !who.IsAdmin(),
+		Project:    project,
+		Name:       x.String(),
+		Repo:       to.repo,
+		Digest:     to.digest,
+		At:         time.Now().UTC(),
+		By:         who.Actor(),
+		Restricted: !who.IsAdmin(),
 	}
 	if who.Deploy == nil {
 		t.UserID = who.ID

@@ -68,7 +68,10 @@ func containsAddr(networks []netip.Prefix, a netip.Addr) bool {
 func rateLimited(message string, wait time.Duration) *ErrorResponse {
 	seconds := strconv.Itoa(int(math.Ceil(wait.Seconds())))
 	return &ErrorResponse{
-		Status: http.StatusTooManyRequests, Cause: "rate_limited", Message: message, headers: [][2]string{{"Retry-After", seconds}},
+		Status:  http.StatusTooManyRequests,
+		Cause:   "rate_limited",
+		Message: message,
+		headers: [][2]string{{"Retry-After", seconds}},
 	}
 }
 
@@ -89,6 +92,9 @@ func (r *Router) httpsRedirect(host, target string) *ErrorResponse {
 
 	url := "https://" + host + target
 	return &ErrorResponse{
-		Status: http.StatusPermanentRedirect, Cause: "https_only", Message: "this app requires HTTPS", headers: [][2]string{{"Location", url}},
+		Status:  http.StatusPermanentRedirect,
+		Cause:   "https_only",
+		Message: "this app requires HTTPS",
+		headers: [][2]string{{"Location", url}},
 	}
 }

@@ -38,7 +38,11 @@ func NewBalancer(log *slog.Logger, onUnreachable func(b *app.Backend, times int)
 		onUnreachable = func(*app.Backend, int) {}
 	}
 	return &Balancer{
-		log: log, onUnreachable: onUnreachable, startedAt: time.Now(), upstreams: map[string][]*Upstream{}, draining: map[*Upstream]bool{},
+		log:           log,
+		onUnreachable: onUnreachable,
+		startedAt:     time.Now(),
+		upstreams:     map[string][]*Upstream{},
+		draining:      map[*Upstream]bool{},
 	}
 }
 

@@ -225,8 +225,12 @@ func tooManyLogins() *ErrorResponse {
 
 func unauthorized(realm string) *ErrorResponse {
 	challenge := `Basic realm="` + strings.NewReplacer(`"`, "", `\`, "").Replace(realm) + `", charset="UTF-8"`
-	return &ErrorResponse{Status: http.StatusUnauthorized, Cause: "unauthorized",
-		Message: "a user name and password are required", headers: [][2]string{{"Www-Authenticate", challenge}}}
+	return &ErrorResponse{
+		Status:  http.StatusUnauthorized,
+		Cause:   "unauthorized",
+		Message: "a user name and password are required",
+		headers: [][2]string{{"Www-Authenticate", challenge}},
+	}
 }
 
 // parseBasicAuth parses an Authorization header.

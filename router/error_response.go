@@ -41,8 +41,11 @@ func UpstreamError(err error) *ErrorResponse {
 // connectionLimitReached is sent if all instances have reached the connection
 // limit of the route.
 func connectionLimitReached() *ErrorResponse {
-	return &ErrorResponse{Status: http.StatusServiceUnavailable, Cause: "connection_limit_reached",
-		Message: "all instances of the app have reached their connection limit"}
+	return &ErrorResponse{
+		Status:  http.StatusServiceUnavailable,
+		Cause:   "connection_limit_reached",
+		Message: "all instances of the app have reached their connection limit",
+	}
 }
 
 // EachHeader calls f with each header of the response.

@@ -159,12 +159,16 @@ func (t *Table) isOriginOf(fork, origin, host string) bool {
 // preflightResponse allows the request that a CORS preflight asks about. Browsers send preflights without cookies, so anybody can forge
 // one, and many apps would answer it with a whole page. The app still decides who may read the response to the actual request.
 func preflightResponse(info RequestInfo) *ErrorResponse {
-	return &ErrorResponse{Status: http.StatusOK, Message: "OK", headers: [][2]string{
-		{"Access-Control-Allow-Origin", FirstHeader(info, "Origin")},
-		{"Access-Control-Allow-Credentials", "true"},
-		{"Access-Control-Allow-Methods", FirstHeader(info, "Access-Control-Request-Method")},
-		{"Access-Control-Allow-Headers", FirstHeader(info, "Access-Control-Request-Headers")},
-	}}
+	return &ErrorResponse{
+		Status:  http.StatusOK,
+		Message: "OK",
+		headers: [][2]string{
+			{"Access-Control-Allow-Origin", FirstHeader(info, "Origin")},
+			{"Access-Control-Allow-Credentials", "true"},
+			{"Access-Control-Allow-Methods", FirstHeader(info, "Access-Control-Request-Method")},
+			{"Access-Control-Allow-Headers", FirstHeader(info, "Access-Control-Request-Headers")},
+		},
+	}
 }
 
 // isForkPassword reports whether the value of an Authorization header is meant for the route's fork, and not for the app.

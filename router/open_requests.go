@@ -24,7 +24,11 @@ const (
 func (u *Upstream) openRequests() app.OpenRequests {
 	of := func(k RequestKind) int { return int(u.kinds[k].Load()) }
 	open := app.OpenRequests{
-		Uploads: of(Upload), Downloads: of(Download), WebSockets: of(WebSocket), EventStreams: of(EventStream), Connections: of(Connection),
+		Uploads:      of(Upload),
+		Downloads:    of(Download),
+		WebSockets:   of(WebSocket),
+		EventStreams: of(EventStream),
+		Connections:  of(Connection),
 	}
 	open.Requests = max(0, int(u.inFlight.Load())-open.Total())
 	return open

@@ -81,21 +81,30 @@ func (req *Request) findRouteIn(t *Table) *ErrorResponse {
 	req.route = route
 	if route == nil {
 		return &ErrorResponse{
-			Status: http.StatusNotFound, Cause: "unknown_route", Message: "no app has a route for " + strconv.QuoteToASCII(req.target.Host),
+			Status:  http.StatusNotFound,
+			Cause:   "unknown_route",
+			Message: "no app has a route for " + strconv.QuoteToASCII(req.target.Host),
 		}
 	}
 	if len(route.Backends) == 0 {
-		return &ErrorResponse{Status: http.StatusServiceUnavailable, Cause: "no_endpoints",
-			Message: "the app at " + strconv.QuoteToASCII(req.target.Host) + " has no healthy instance right now", Awaited: route.awaited}
+		return &ErrorResponse{
+			Status:  http.StatusServiceUnavailable,
+			Cause:   "no_endpoints",
+			Message: "the app at " + strconv.QuoteToASCII(req.target.Host) + " has no healthy instance right now",
+			Awaited: route.awaited,
+		}
 	}
 
 	ups := *route.upstreams.Load()
 	if req.target.WantsInstance {
 		i := findInstance(route.Backends, req.target.Instance)
 		if i < 0 {
-			return &ErrorResponse{Status: http.StatusBadRequest, Cause: "unknown_route",
+			return &ErrorResponse{
+				Status: http.StatusBadRequest,
+				Cause:  "unknown_route",
 				Message: "X-Cf-App-Instance must be APP:INDEX of a healthy instance; there is no " +
-					strconv.QuoteToASCII(req.target.Instance)}
+					strconv.QuoteToASCII(req.target.Instance),
+			}
 		}
 		ups = ups[i : i+1]
 	}

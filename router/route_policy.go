@@ -58,17 +58,26 @@ func newPolicy(o *app.RouteOptions, login *forkLogin) *Policy {
 
 	o = cmp.Or(o, &app.RouteOptions{})
 	p := &Policy{
-		options: o, forkLogin: login, stickyCookie: o.StickyCookie,
+		options:      o,
+		forkLogin:    login,
+		stickyCookie: o.StickyCookie,
 		balance: BalancePolicy{
-			Algorithm: o.LoadBalancing, slowStart: time.Duration(o.SlowStart), maxInFlight: int64(o.MaxConnections),
-			MaxRetries: -1, RetryWindow: DefaultRetryWindow,
+			Algorithm:   o.LoadBalancing,
+			slowStart:   time.Duration(o.SlowStart),
+			maxInFlight: int64(o.MaxConnections),
+			MaxRetries:  -1,
+			RetryWindow: DefaultRetryWindow,
 		},
-		Timeouts:  Timeouts{time.Duration(o.HeaderTimeout), time.Duration(o.IdleTimeout), time.Duration(o.TotalTimeout)},
-		rateLimit: newRateLimit(o.RateLimit, o.RateBurst), clientRateLimit: newRateLimit(o.ClientRateLimit, o.ClientRateBurst),
-		basicAuth: newBasicAuth(o.BasicAuth), redirectHTTPS: o.RedirectHTTPS,
-		errorPages: newErrorPages(o.ErrorPages), RequestHeaders: newHeaderRules(o.RequestHeaders),
+		Timeouts:        Timeouts{time.Duration(o.HeaderTimeout), time.Duration(o.IdleTimeout), time.Duration(o.TotalTimeout)},
+		rateLimit:       newRateLimit(o.RateLimit, o.RateBurst),
+		clientRateLimit: newRateLimit(o.ClientRateLimit, o.ClientRateBurst),
+		basicAuth:       newBasicAuth(o.BasicAuth),
+		redirectHTTPS:   o.RedirectHTTPS,
+		errorPages:      newErrorPages(o.ErrorPages),
+		RequestHeaders:  newHeaderRules(o.RequestHeaders),
 		ResponseHeaders: newHeaderRules(o.ResponseHeaders),
-		AlwaysH2C:       o.Protocol == app.ProtocolH2C, NeverH2C: o.Protocol == app.ProtocolHTTP1,
+		AlwaysH2C:       o.Protocol == app.ProtocolH2C,
+		NeverH2C:        o.Protocol == app.ProtocolHTTP1,
 	}
 
 	if o.Retries != nil {

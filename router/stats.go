@@ -24,8 +24,13 @@ func (r *Router) CountRequest() { r.counters.requests.Add(1) }
 func (r *Router) Counts() app.RouterStats {
 	c := &r.counters
 	all := app.RouterStats{
-		Requests: c.requests.Load(), Unrouted: c.unrouted.Load(), Retries: r.retries.Load(), ConnectFailures: r.connectFailures.Load(),
-		Ejections: r.ejections.Load(), Aborted: c.aborted.Load(), Routes: r.table.Load().routeCount,
+		Requests:        c.requests.Load(),
+		Unrouted:        c.unrouted.Load(),
+		Retries:         r.retries.Load(),
+		ConnectFailures: r.connectFailures.Load(),
+		Ejections:       r.ejections.Load(),
+		Aborted:         c.aborted.Load(),
+		Routes:          r.table.Load().routeCount,
 	}
 
 	conns := r.Conns.Stats()

@@ -57,9 +57,15 @@ func NewTableBuilder(domain string, ports Ports, local func(cell string) bool) *
 		local = func(string) bool { return false }
 	}
 	return &TableBuilder{
-		domain: domain, ports: ports, local: local, seed: maphash.MakeSeed(),
-		table: newTable(), dirty: make(map[routeKey]bool), apps: make(map[string]*builtApp), contested: make(map[routeKey][]string),
-		stopped: make(map[string][]string),
+		domain:    domain,
+		ports:     ports,
+		local:     local,
+		seed:      maphash.MakeSeed(),
+		table:     newTable(),
+		dirty:     make(map[routeKey]bool),
+		apps:      make(map[string]*builtApp),
+		contested: make(map[routeKey][]string),
+		stopped:   make(map[string][]string),
 	}
 }
 

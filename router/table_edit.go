@@ -20,8 +20,14 @@ type tableEdit struct {
 // editTable returns a copy of t to edit.
 func editTable(t *Table) tableEdit {
 	next := &Table{
-		seed: t.seed, exactHosts: slices.Clone(t.exactHosts), wildcardHosts: slices.Clone(t.wildcardHosts), routeCount: t.routeCount,
-		guardedCount: t.guardedCount, stopped: t.stopped, id: new(tableID), parent: t.id,
+		seed:          t.seed,
+		exactHosts:    slices.Clone(t.exactHosts),
+		wildcardHosts: slices.Clone(t.wildcardHosts),
+		routeCount:    t.routeCount,
+		guardedCount:  t.guardedCount,
+		stopped:       t.stopped,
+		id:            new(tableID),
+		parent:        t.id,
 	}
 	return tableEdit{next, make(map[*map[string]*hostRoutes]bool)}
 }

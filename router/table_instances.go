@@ -73,8 +73,15 @@ func UDPBackends(instances []app.Instance, port int, local func(cell string) boo
 	var all []*app.Backend
 	for _, in := range routableInstances(instances, app.UDP) {
 		if ip, err := netip.ParseAddr(in.IP); err == nil && (local(in.Cell) || !slices.ContainsFunc(in.Ports, hasHostPort)) {
-			all = append(all, &app.Backend{App: in.App, Index: in.Index, Instance: InstanceID(in), StopsWhenIdle: in.StopsWhenIdle(),
-				Port: port, Protocol: app.UDP, Addr: netip.AddrPortFrom(ip, uint16(port)).String()})
+			all = append(all, &app.Backend{
+				App:           in.App,
+				Index:         in.Index,
+				Instance:      InstanceID(in),
+				StopsWhenIdle: in.StopsWhenIdle(),
+				Port:          port,
+				Protocol:      app.UDP,
+				Addr:          netip.AddrPortFrom(ip, uint16(port)).String(),
+			})
 		}
 	}
 	return all

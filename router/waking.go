@@ -62,6 +62,8 @@ func (req *Request) StopWaiting(now time.Duration) {
 // TooManyWaiting returns the response for a request that can't be held while the instance is StillWaking.
 func TooManyWaiting() *ErrorResponse {
 	return &ErrorResponse{
-		Status: http.StatusServiceUnavailable, Cause: "no_endpoints", Message: "the app is waking up, and too many requests are waiting for it",
+		Status:  http.StatusServiceUnavailable,
+		Cause:   "no_endpoints",
+		Message: "the app is waking up, and too many requests are waiting for it",
 	}
 }

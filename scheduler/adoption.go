@@ -230,9 +230,17 @@ func versionOf(as wire.Assignment, stored app.App) app.App {
 	a.Declared = stored.Declared
 	a.Follow = stored.Follow
 	a.AppStatus = app.AppStatus{
-		Revision: a.Revision, CreatedAt: cmp.Or(stored.CreatedAt, a.CreatedAt), HostLabel: a.HostLabel, ProjectHosts: a.ProjectHosts,
-		Stopped: a.Stopped && a.Compose, Orders: a.Orders, FilesChange: a.FilesChange, RouterPorts: a.RouterPorts, ChosenPorts: a.ChosenPorts,
-		Address: stored.Address, Following: stored.Following,
+		Revision:     a.Revision,
+		CreatedAt:    cmp.Or(stored.CreatedAt, a.CreatedAt),
+		HostLabel:    a.HostLabel,
+		ProjectHosts: a.ProjectHosts,
+		Stopped:      a.Stopped && a.Compose,
+		Orders:       a.Orders,
+		FilesChange:  a.FilesChange,
+		RouterPorts:  a.RouterPorts,
+		ChosenPorts:  a.ChosenPorts,
+		Address:      stored.Address,
+		Following:    stored.Following,
 	}
 	return a
 }

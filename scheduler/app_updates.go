@@ -124,7 +124,8 @@ func (s *Scheduler) newRevision(now, a app.App, o app.RolloutOptions, cause stri
 	r := app.Revision{App: a, At: time.Now().UTC(), Cause: cause}
 	r.App.Rollout = nil
 	return a, app.StoreChange{
-		PutRevisions: []app.Revision{r}, DeleteRevisions: s.unneededRevisions(revisions, now.Revision, a.Rollout.From),
+		PutRevisions:    []app.Revision{r},
+		DeleteRevisions: s.unneededRevisions(revisions, now.Revision, a.Rollout.From),
 	}, nil
 }
 
@@ -144,8 +145,14 @@ func (s *Scheduler) newRollout(now app.App, to uint64, o app.RolloutOptions) *ap
 	if from == to {
 		from = now.Revision
 	}
-	return &app.Rollout{RolloutOptions: o, From: from, To: to, State: app.RolloutRunning, StartedAt: time.Now().UTC(),
-		Down: s.downIndexes(now)}
+	return &app.Rollout{
+		RolloutOptions: o,
+		From:           from,
+		To:             to,
+		State:          app.RolloutRunning,
+		StartedAt:      time.Now().UTC(),
+		Down:           s.downIndexes(now),
+	}
 }
 
 // lastGoodRevision returns the revision to go back to if a new rollout fails. During a
@@ -199,7 +206,11 @@ func (s *Scheduler) Restart(ctx context.Context, name string, index int) (app.Ap
 	}, func(_, after app.App) {
 		if index >= 0 {
 			s.cfg.EmitEvent(app.Event{
-				Kind: app.EventInstanceRestarted, App: name, Index: index, Actor: app.ActorFromContext(ctx), Message: "its container is replaced",
+				Kind:    app.EventInstanceRestarted,
+				App:     name,
+				Index:   index,
+				Actor:   app.ActorFromContext(ctx),
+				Message: "its container is replaced",
 			})
 			return
 		}

@@ -39,8 +39,15 @@ func (s *Scheduler) Create(ctx context.Context, a app.App) (app.App, error) {
 // any app of the same name that has failed to start. The caller holds s.writeMu.
 func (s *Scheduler) newApp(ctx context.Context, a app.App) (app.App, app.StoreChange, error) {
 	failed, _ := s.findApp(a.Name)
-	a.AppStatus = app.AppStatus{Revision: 1, CreatedAt: time.Now().UTC(), Unproven: true, Address: failed.Address,
-		Stopped: a.Stopped && a.Compose, TakeoverSnapshot: s.takeoverSnapshot(&a), ServiceTemplate: a.ServiceTemplate}
+	a.AppStatus = app.AppStatus{
+		Revision:         1,
+		CreatedAt:        time.Now().UTC(),
+		Unproven:         true,
+		Address:          failed.Address,
+		Stopped:          a.Stopped && a.Compose,
+		TakeoverSnapshot: s.takeoverSnapshot(&a),
+		ServiceTemplate:  a.ServiceTemplate,
+	}
 	a.SecretVersions, a.MemoryMB = s.currentSecrets(&a), s.memoryLimit(&a)
 
 	a, err := s.withExternalPorts(s.withGlobalInstances(app.App{}, a), app.App{})

@@ -32,11 +32,16 @@ func (s *Scheduler) writeEach(c app.StoreChange) error {
 	return inBatches(func(limit int) (bool, error) {
 		rest := c
 		err := s.write(app.StoreChange{
-			PutApps: take(&rest.PutApps, &limit), PutRevisions: take(&rest.PutRevisions, &limit),
-			PutPlacements: take(&rest.PutPlacements, &limit), PutTasks: take(&rest.PutTasks, &limit),
-			PutSchedules: take(&rest.PutSchedules, &limit), PutVolumes: take(&rest.PutVolumes, &limit),
-			DeleteVolumes: take(&rest.DeleteVolumes, &limit), DeleteSecrets: take(&rest.DeleteSecrets, &limit),
-			PutHostPaths: take(&rest.PutHostPaths, &limit), DeleteWriters: take(&rest.DeleteWriters, &limit),
+			PutApps:       take(&rest.PutApps, &limit),
+			PutRevisions:  take(&rest.PutRevisions, &limit),
+			PutPlacements: take(&rest.PutPlacements, &limit),
+			PutTasks:      take(&rest.PutTasks, &limit),
+			PutSchedules:  take(&rest.PutSchedules, &limit),
+			PutVolumes:    take(&rest.PutVolumes, &limit),
+			DeleteVolumes: take(&rest.DeleteVolumes, &limit),
+			DeleteSecrets: take(&rest.DeleteSecrets, &limit),
+			PutHostPaths:  take(&rest.PutHostPaths, &limit),
+			DeleteWriters: take(&rest.DeleteWriters, &limit),
 		})
 		if err == nil {
 			c = rest

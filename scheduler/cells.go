@@ -144,8 +144,12 @@ func (s *Scheduler) Drain(ctx context.Context, cell string, maxInFlight int) err
 		return err
 	}
 
-	e := app.Event{Kind: app.EventCellDraining, Cell: cell, Actor: app.ActorFromContext(ctx),
-		Message: "its instances move to other cells and it gets no new ones"}
+	e := app.Event{
+		Kind:    app.EventCellDraining,
+		Cell:    cell,
+		Actor:   app.ActorFromContext(ctx),
+		Message: "its instances move to other cells and it gets no new ones",
+	}
 	drain := app.CellDrain{Cell: cell, Draining: true, MaxInFlight: maxInFlight, At: time.Now().UTC()}
 	drain.ByAdmin = app.PrincipalFromContext(ctx).IsAdmin()
 	return s.commitDrain(ctx, app.StoreChange{PutDrains: []app.CellDrain{drain}}, e)

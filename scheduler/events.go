@@ -22,7 +22,11 @@ const unplaceableEventInterval = time.Minute
 // emitAppEvent emits an event about a whole app, with the user of ctx as its actor.
 func (s *Scheduler) emitAppEvent(ctx context.Context, kind, name, format string, args ...any) {
 	s.cfg.EmitEvent(app.Event{
-		Kind: kind, App: name, Index: app.NoIndex, Actor: app.ActorFromContext(ctx), Message: fmt.Sprintf(format, args...),
+		Kind:    kind,
+		App:     name,
+		Index:   app.NoIndex,
+		Actor:   app.ActorFromContext(ctx),
+		Message: fmt.Sprintf(format, args...),
 	})
 }
 
@@ -199,8 +203,13 @@ func (c *eventLimiter) closeWindows(now time.Time) (es []app.Event) {
 		}
 		delete(c.counts, k)
 		if l.suppressed > 0 {
-			es = append(es, app.Event{Kind: k.kind, App: k.app, Index: app.NoIndex, Count: l.suppressed,
-				Message: fmt.Sprintf("and %d more within %s", l.suppressed, now.Sub(l.since).Round(time.Second))})
+			es = append(es, app.Event{
+				Kind:    k.kind,
+				App:     k.app,
+				Index:   app.NoIndex,
+				Count:   l.suppressed,
+				Message: fmt.Sprintf("and %d more within %s", l.suppressed, now.Sub(l.since).Round(time.Second)),
+			})
 		}
 	}
 

@@ -66,8 +66,12 @@ func (s *Scheduler) emitFeatureEvents(ctx context.Context, f app.Feature, apps [
 		effect = "stop"
 	}
 
-	s.cfg.EmitEvent(app.Event{Kind: kind, Index: app.NoIndex, Actor: f.ChangedBy,
-		Message: fmt.Sprintf("%s is %s: %d apps need it and %s", f.Name, state, len(apps), effect)})
+	s.cfg.EmitEvent(app.Event{
+		Kind:    kind,
+		Index:   app.NoIndex,
+		Actor:   f.ChangedBy,
+		Message: fmt.Sprintf("%s is %s: %d apps need it and %s", f.Name, state, len(apps), effect),
+	})
 	for _, a := range apps {
 		s.emitAppEvent(ctx, appKind, a.Name, "the feature %s is %s", f.Name, state)
 	}

@@ -105,8 +105,13 @@ func (s *Scheduler) GuardData(ctx context.Context, name, snapshot, reason string
 		now := time.Now().UTC()
 		a.Rollout = &app.Rollout{
 			RolloutOptions: app.RolloutOptions{Strategy: app.Rolling},
-			From:           a.Revision, To: a.Revision, State: app.RolloutFailed, Reason: reason, StartedAt: now, EndedAt: now,
-			Data: app.RolloutData{Snapshot: snapshot, Pending: s.protectedIndexes(&a), Guarded: true},
+			From:           a.Revision,
+			To:             a.Revision,
+			State:          app.RolloutFailed,
+			Reason:         reason,
+			StartedAt:      now,
+			EndedAt:        now,
+			Data:           app.RolloutData{Snapshot: snapshot, Pending: s.protectedIndexes(&a), Guarded: true},
 		}
 
 		var c app.StoreChange

@@ -147,7 +147,10 @@ func (s *Scheduler) ForgetHostPath(ctx context.Context, project, path, cell stri
 		return err
 	}
 	s.cfg.EmitEvent(app.Event{
-		Kind: app.EventVolumeRemoved, Cell: cell, Index: app.NoIndex, Actor: app.ActorFromContext(ctx),
+		Kind:    app.EventVolumeRemoved,
+		Cell:    cell,
+		Index:   app.NoIndex,
+		Actor:   app.ActorFromContext(ctx),
 		Message: fmt.Sprintf("project %s no longer depends on %s of cell %s; the files stay there", project, path, cell),
 	})
 	s.planRequested.Notify()

@@ -81,11 +81,21 @@ func (set placementSet) sorted() []*app.Placement {
 type reportKey struct{ cell, id string }
 
 func newIndex() index {
-	return index{placementsByApp: map[string]placementSet{}, placementsByCell: map[string]placementSet{},
-		reportedByApp: map[string]map[reportKey]*app.Instance{}, globalApps: map[string]bool{}, unprovenApps: map[string]bool{},
-		autoRemoved: map[string]bool{}, sleepers: map[string]map[string]app.SleepPolicy{}, changedSleepGroups: map[string]bool{},
-		nextProvenCheck: map[string]time.Time{}, changedApps: map[string]bool{},
-		changedCells: map[string]bool{}, usageByCell: map[string]cellUsage{}, withheld: placementSet{}}
+	return index{
+		placementsByApp:    map[string]placementSet{},
+		placementsByCell:   map[string]placementSet{},
+		reportedByApp:      map[string]map[reportKey]*app.Instance{},
+		globalApps:         map[string]bool{},
+		unprovenApps:       map[string]bool{},
+		autoRemoved:        map[string]bool{},
+		sleepers:           map[string]map[string]app.SleepPolicy{},
+		changedSleepGroups: map[string]bool{},
+		nextProvenCheck:    map[string]time.Time{},
+		changedApps:        map[string]bool{},
+		changedCells:       map[string]bool{},
+		usageByCell:        map[string]cellUsage{},
+		withheld:           placementSet{},
+	}
 }
 
 // putNested sets m[of][key].

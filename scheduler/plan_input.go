@@ -85,11 +85,16 @@ func (s *Scheduler) observedInstances(name string, now time.Time) (placed []plac
 		mayServe := !heard && p.At.Before(s.started) && now.Sub(s.started) < firstReportTimeout
 
 		x := placement.Instance{
-			Placement: p, Health: s.health(in, known), Starting: s.isStarting(p, in, known, now),
-			UsedMB: in.CountedMemoryMB(), AsleepMB: s.asleepMB(&in), Crashes: in.Crashes, CrashReason: cmp.Or(in.HookFailure, in.Reason),
-			NeverReady: in.Cause == app.CauseReadyTimeout || in.HookFailure != "",
-			Kept:       in.IsKept(),
-			Busy:       mayServe || (known && in.Started() && (!draining || d.busy(now))),
+			Placement:   p,
+			Health:      s.health(in, known),
+			Starting:    s.isStarting(p, in, known, now),
+			UsedMB:      in.CountedMemoryMB(),
+			AsleepMB:    s.asleepMB(&in),
+			Crashes:     in.Crashes,
+			CrashReason: cmp.Or(in.HookFailure, in.Reason),
+			NeverReady:  in.Cause == app.CauseReadyTimeout || in.HookFailure != "",
+			Kept:        in.IsKept(),
+			Busy:        mayServe || (known && in.Started() && (!draining || d.busy(now))),
 		}
 
 		if in.Settling && isOnTrial(&a, p.Revision) && x.Health == placement.Healthy {

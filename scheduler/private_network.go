@@ -97,7 +97,9 @@ func (s *Scheduler) BrainNetwork(name string) *wire.CellNetwork {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return &wire.CellNetwork{
-		Range: s.network.Range, Subnet: s.network.Cells[name].Subnet, Sources: s.network.ContainerSources(brainNode + name),
+		Range:   s.network.Range,
+		Subnet:  s.network.Cells[name].Subnet,
+		Sources: s.network.ContainerSources(brainNode + name),
 	}
 }
 
@@ -296,7 +298,11 @@ func (s *Scheduler) cellNetwork(cell string) *wire.CellNetwork {
 	}
 
 	n := &wire.CellNetwork{
-		Range: s.network.Range, Subnet: c.Subnet, NoHostPorts: c.NoHostPorts, Domains: s.network.Domains, Egress: map[string]app.Egress{},
+		Range:       s.network.Range,
+		Subnet:      c.Subnet,
+		NoHostPorts: c.NoHostPorts,
+		Domains:     s.network.Domains,
+		Egress:      map[string]app.Egress{},
 	}
 	n.Nodes = app.MergeNodes(slices.Collect(maps.Values(s.network.Nodes))...)
 	n.Sources = s.network.ContainerSources(cell)

@@ -25,7 +25,9 @@ func (s *Scheduler) RebalanceStatus() app.RebalanceStatus {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return app.RebalanceStatus{
-		Running: s.rebalancing.maxInFlight > 0, InFlight: len(s.rebalancing.moving), Moves: append([]app.RebalanceMove{}, moves...),
+		Running:  s.rebalancing.maxInFlight > 0,
+		InFlight: len(s.rebalancing.moving),
+		Moves:    append([]app.RebalanceMove{}, moves...),
 	}
 }
 
@@ -49,8 +51,12 @@ func (s *Scheduler) Rebalance(ctx context.Context, maxInFlight int) (app.Rebalan
 	s.rebalancing.maxInFlight = maxInFlight
 	s.mu.Unlock()
 
-	s.cfg.EmitEvent(app.Event{Kind: app.EventRebalanceStarted, Index: app.NoIndex,
-		Actor: app.ActorFromContext(ctx), Message: fmt.Sprintf("%d instances to move", len(b.Moves))})
+	s.cfg.EmitEvent(app.Event{
+		Kind:    app.EventRebalanceStarted,
+		Index:   app.NoIndex,
+		Actor:   app.ActorFromContext(ctx),
+		Message: fmt.Sprintf("%d instances to move", len(b.Moves)),
+	})
 	s.planRequested.Notify()
 	b.Running = true
 	return b, nil
@@ -100,7 +106,12 @@ func (s *Scheduler) startMoves(cells []app.Cell) error {
 	for _, m := range moves {
 		s.cfg.Log.Info("instance moves", "app", m.App, "instance", m.Index, "cell", m.To, "reason", m.Reason)
 		s.cfg.EmitEvent(app.Event{
-			Kind: app.EventInstanceMoved, App: m.App, Index: m.Index, Cell: m.To, Instance: m.ID, Message: "from " + m.From + ": " + m.Reason,
+			Kind:     app.EventInstanceMoved,
+			App:      m.App,
+			Index:    m.Index,
+			Cell:     m.To,
+			Instance: m.ID,
+			Message:  "from " + m.From + ": " + m.Reason,
 		})
 	}
 
@@ -133,9 +144,14 @@ func (s *Scheduler) planInput(cells []app.Cell, now time.Time) placement.Input {
 	defer s.mu.Unlock()
 
 	f := placement.Input{
-		Apps: slices.Collect(maps.Values(s.apps)), Revisions: maps.Clone(s.specs), Drains: maps.Clone(s.drains),
-		Cells: s.allCells(cells), Images: map[string][]string{}, VolumeCells: s.volumes.Locations(), Options: s.cfg.Placement,
-		HostPaths: maps.Clone(s.hostPaths),
+		Apps:        slices.Collect(maps.Values(s.apps)),
+		Revisions:   maps.Clone(s.specs),
+		Drains:      maps.Clone(s.drains),
+		Cells:       s.allCells(cells),
+		Images:      map[string][]string{},
+		VolumeCells: s.volumes.Locations(),
+		Options:     s.cfg.Placement,
+		HostPaths:   maps.Clone(s.hostPaths),
 	}
 	for name := range s.index.placementsByApp {
 		placed, _ := s.observedInstances(name, now)

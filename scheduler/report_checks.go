@@ -133,7 +133,10 @@ func (c *reportChecks) problem(cell string) (p app.Problem, lasts bool) {
 	}
 
 	p = app.Problem{
-		What: "sends reports that contradict the brain's records", Error: strings.Join(c.objections, "; "), Since: c.since, Cell: cell,
+		What:   "sends reports that contradict the brain's records",
+		Error:  strings.Join(c.objections, "; "),
+		Since:  c.since,
+		Cell:   cell,
 		Advice: "look at that machine; if somebody else may control it, run 'ltc cell remove " + cell + "'",
 	}
 	return p, time.Since(c.since) >= objectionTime

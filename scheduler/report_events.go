@@ -175,6 +175,12 @@ func reportsCrash(count, n int) bool {
 
 func instanceEvent(kind string, in app.Instance, format string, args ...any) app.Event {
 	return app.Event{
-		Kind: kind, App: in.App, Cell: in.Cell, Instance: in.ID, Index: in.Index, GUID: in.GUID, Message: fmt.Sprintf(format, args...),
+		Kind:     kind,
+		App:      in.App,
+		Cell:     in.Cell,
+		Instance: in.ID,
+		Index:    in.Index,
+		GUID:     in.GUID,
+		Message:  fmt.Sprintf(format, args...),
 	}
 }

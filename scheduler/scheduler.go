@@ -230,18 +230,38 @@ func New(cfg Config) (*Scheduler, error) {
 	}
 
 	s := &Scheduler{
-		cfg: cfg, started: time.Now(), planRequested: notify.NewSignal(),
-		apps: map[string]app.App{}, revisions: map[app.RevisionKey]app.Revision{}, specs: map[app.RevisionKey]*app.App{},
-		drains: map[string]app.CellDrain{}, placements: placementSet{}, draining: map[string]drainingInstance{},
-		unplaceable: map[instanceKey]unplacedInstance{}, reports: map[string]wire.CellReport{}, discardStrays: map[string]map[string]bool{},
-		secrets: map[string]secretVersions{}, reportedAt: map[string]time.Time{},
-		logDrains: map[string]app.StoredLogDrain{}, addresses: map[netip.Addr]string{}, knownCells: map[string]app.Cell{},
-		projects: map[string]app.Project{}, unplaceableEvents: map[string]unplaceableEvent{}, reportDiffer: reportDiffer{map[string]time.Time{}},
-		records: newRecordCounter(), heldBack: map[string]int{},
-		incomplete: len(desired.Damaged) > 0, unsupervised: map[string][]app.Instance{},
-		releasing: map[string]*openRelease{},
-		hostPaths: map[string]app.HostPaths{}, writers: map[string]stoppingWriter{}, checks: map[string]*reportChecks{},
-		tasks: newTaskIndex(), index: newIndex(), rebalancing: rebalancing{moving: map[string]bool{}}, features: app.DefaultFeatures(),
+		cfg:               cfg,
+		started:           time.Now(),
+		planRequested:     notify.NewSignal(),
+		apps:              map[string]app.App{},
+		revisions:         map[app.RevisionKey]app.Revision{},
+		specs:             map[app.RevisionKey]*app.App{},
+		drains:            map[string]app.CellDrain{},
+		placements:        placementSet{},
+		draining:          map[string]drainingInstance{},
+		unplaceable:       map[instanceKey]unplacedInstance{},
+		reports:           map[string]wire.CellReport{},
+		discardStrays:     map[string]map[string]bool{},
+		secrets:           map[string]secretVersions{},
+		reportedAt:        map[string]time.Time{},
+		logDrains:         map[string]app.StoredLogDrain{},
+		addresses:         map[netip.Addr]string{},
+		knownCells:        map[string]app.Cell{},
+		projects:          map[string]app.Project{},
+		unplaceableEvents: map[string]unplaceableEvent{},
+		reportDiffer:      reportDiffer{map[string]time.Time{}},
+		records:           newRecordCounter(),
+		heldBack:          map[string]int{},
+		incomplete:        len(desired.Damaged) > 0,
+		unsupervised:      map[string][]app.Instance{},
+		releasing:         map[string]*openRelease{},
+		hostPaths:         map[string]app.HostPaths{},
+		writers:           map[string]stoppingWriter{},
+		checks:            map[string]*reportChecks{},
+		tasks:             newTaskIndex(),
+		index:             newIndex(),
+		rebalancing:       rebalancing{moving: map[string]bool{}},
+		features:          app.DefaultFeatures(),
 	}
 
 	if desired.Network.Range.IsValid() {
@@ -252,10 +272,21 @@ func New(cfg Config) (*Scheduler, error) {
 
 	s.volumes, s.volumeController = newVolumes(s, desired.VolumeSettings)
 	s.planner = placement.NewPlanner(cfg.Placement, s.specs)
-	s.applyCommitted(app.StoreChange{PutApps: desired.Apps, PutPlacements: desired.Placements,
-		PutRevisions: desired.Revisions, PutDrains: desired.Drains, PutHostPaths: desired.HostPaths, PutWriters: desired.Writers,
-		PutTasks: desired.Tasks, PutSchedules: desired.Schedules, PutVolumes: desired.Volumes, PutFeatures: desired.Features,
-		PutProjects: desired.Projects, PutSecrets: desired.Secrets, PutLogDrains: desired.LogDrains})
+	s.applyCommitted(app.StoreChange{
+		PutApps:       desired.Apps,
+		PutPlacements: desired.Placements,
+		PutRevisions:  desired.Revisions,
+		PutDrains:     desired.Drains,
+		PutHostPaths:  desired.HostPaths,
+		PutWriters:    desired.Writers,
+		PutTasks:      desired.Tasks,
+		PutSchedules:  desired.Schedules,
+		PutVolumes:    desired.Volumes,
+		PutFeatures:   desired.Features,
+		PutProjects:   desired.Projects,
+		PutSecrets:    desired.Secrets,
+		PutLogDrains:  desired.LogDrains,
+	})
 	return s, nil
 }
 

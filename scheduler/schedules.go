@@ -210,7 +210,10 @@ func (tx *taskTx) skipRun(sch app.Schedule, r app.ScheduleRun, why string) {
 	r.Note = strings.TrimPrefix(r.Note+"; "+why, "; ")
 	tx.recordRun(sch, r)
 	tx.events = append(tx.events, app.Event{
-		Kind: app.EventScheduleSkipped, Task: sch.Name, Index: app.NoIndex, Message: "schedule " + sch.Name + " skipped a run: " + why,
+		Kind:    app.EventScheduleSkipped,
+		Task:    sch.Name,
+		Index:   app.NoIndex,
+		Message: "schedule " + sch.Name + " skipped a run: " + why,
 	})
 }
 

@@ -60,9 +60,14 @@ func (s *Scheduler) status(a app.App, name string) app.Status { return s.statusI
 func (s *Scheduler) statusIn(buffer []app.Instance, a app.App, name string) app.Status {
 	all := s.instancesIn(buffer, name)
 	return app.Status{
-		App: a, Instances: all, Awaited: isAwaited(a, all), PortsClosed: a.ClosesPorts(all),
-		HostPaths: s.hostPaths[app.ProjectOf(name)].MountedBy(&a), ForkOf: s.forkParent(name), ForkAuth: s.forkAuth(name),
-		ForkKey: s.forkKey(name),
+		App:         a,
+		Instances:   all,
+		Awaited:     isAwaited(a, all),
+		PortsClosed: a.ClosesPorts(all),
+		HostPaths:   s.hostPaths[app.ProjectOf(name)].MountedBy(&a),
+		ForkOf:      s.forkParent(name),
+		ForkAuth:    s.forkAuth(name),
+		ForkKey:     s.forkKey(name),
 	}
 }
 
@@ -199,8 +204,13 @@ func (s *Scheduler) withUnclaimed(all []app.Instance, name string) []app.Instanc
 				r.Reason += "; until then its old container keeps its routes and connections, because that machine still answers"
 			}
 			all = append(all, app.Instance{
-				App: name, Index: i, Revision: a.Revision, State: app.Unclaimed, Reason: r.Reason, Cause: r.Cause,
-				Since: cmp.Or(r.since, a.CreatedAt), // without a reason, it is placed within moments
+				App:      name,
+				Index:    i,
+				Revision: a.Revision,
+				State:    app.Unclaimed,
+				Reason:   r.Reason,
+				Cause:    r.Cause,
+				Since:    cmp.Or(r.since, a.CreatedAt), // without a reason, it is placed within moments
 			})
 		}
 	}
@@ -256,7 +266,9 @@ func (s *Scheduler) Usage() (byApp, byCell map[string]app.InstanceUsage) {
 
 	add := func(u app.InstanceUsage, in *app.Instance) app.InstanceUsage {
 		return app.InstanceUsage{
-			MemoryBytes: u.MemoryBytes + in.MemoryBytes, CPUPercent: u.CPUPercent + in.CPUPercent, DiskBytes: u.DiskBytes + in.DiskBytes,
+			MemoryBytes: u.MemoryBytes + in.MemoryBytes,
+			CPUPercent:  u.CPUPercent + in.CPUPercent,
+			DiskBytes:   u.DiskBytes + in.DiskBytes,
 		}
 	}
 
@@ -370,10 +382,18 @@ func (s *Scheduler) DesiredState(cell string) (wire.CellDesiredState, error) {
 		return wire.CellDesiredState{}, app.TooOld("cell " + cell)
 	}
 
-	w := wire.CellDesiredState{StoreID: s.cfg.Store.ID(), Domain: s.cfg.Domain, Assignments: []wire.Assignment{},
-		Tasks: s.taskAssignments(cell), ReportInterval: app.Duration(wire.ReportInterval(len(s.knownCells))),
-		DiscardStrays: slices.Sorted(maps.Keys(s.discardStrays[cell])),
-		DeleteVolumes: s.volumes.ToDelete(cell), PruneImages: s.imagePrune, Network: s.cellNetwork(cell), Draining: s.drains[cell].Draining}
+	w := wire.CellDesiredState{
+		StoreID:        s.cfg.Store.ID(),
+		Domain:         s.cfg.Domain,
+		Assignments:    []wire.Assignment{},
+		Tasks:          s.taskAssignments(cell),
+		ReportInterval: app.Duration(wire.ReportInterval(len(s.knownCells))),
+		DiscardStrays:  slices.Sorted(maps.Keys(s.discardStrays[cell])),
+		DeleteVolumes:  s.volumes.ToDelete(cell),
+		PruneImages:    s.imagePrune,
+		Network:        s.cellNetwork(cell),
+		Draining:       s.drains[cell].Draining,
+	}
 	w.Volumes, w.StandbyImages = s.volumes.Desired(cell)
 	placed := s.index.placementsByCell[cell].sorted()
 	w.Assignments = slices.Grow(w.Assignments, len(placed))

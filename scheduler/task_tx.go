@@ -26,8 +26,14 @@ type taskTx struct {
 }
 
 func (s *Scheduler) newTaskTx(now time.Time) *taskTx {
-	return &taskTx{s: s, now: now.UTC(), tasks: map[string]app.Task{},
-		schedules: map[string]app.Schedule{}, deleted: map[string]bool{}, nextExpiry: s.tasks.nextExpiry}
+	return &taskTx{
+		s:          s,
+		now:        now.UTC(),
+		tasks:      map[string]app.Task{},
+		schedules:  map[string]app.Schedule{},
+		deleted:    map[string]bool{},
+		nextExpiry: s.tasks.nextExpiry,
+	}
 }
 
 // isFull reports whether applyReports, runDueSchedules and deleteExpired must leave the rest to the next commit.
@@ -35,8 +41,11 @@ func (tx *taskTx) isFull() bool { return len(tx.tasks)+len(tx.schedules)+len(tx.
 
 // change returns the collected changes.
 func (tx *taskTx) change() app.StoreChange {
-	return app.StoreChange{PutTasks: slices.Collect(maps.Values(tx.tasks)), DeleteTasks: slices.Collect(maps.Keys(tx.deleted)),
-		PutSchedules: slices.Collect(maps.Values(tx.schedules))}
+	return app.StoreChange{
+		PutTasks:     slices.Collect(maps.Values(tx.tasks)),
+		DeleteTasks:  slices.Collect(maps.Keys(tx.deleted)),
+		PutSchedules: slices.Collect(maps.Values(tx.schedules)),
+	}
 }
 
 // commit writes the changes and then emits the events. The caller holds s.writeMu, but not

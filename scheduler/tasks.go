@@ -27,8 +27,14 @@ type taskIndex struct {
 }
 
 func newTaskIndex() taskIndex {
-	return taskIndex{byName: map[string]app.Task{}, active: map[string]bool{}, unplaceable: map[string]string{},
-		deadSince: map[string]time.Time{}, pendingCallbacks: map[string]bool{}, schedules: map[string]app.Schedule{}}
+	return taskIndex{
+		byName:           map[string]app.Task{},
+		active:           map[string]bool{},
+		unplaceable:      map[string]string{},
+		deadSince:        map[string]time.Time{},
+		pendingCallbacks: map[string]bool{},
+		schedules:        map[string]app.Schedule{},
+	}
 }
 
 // applyTasks applies the tasks and schedules of c to the state in memory. The caller holds
@@ -292,8 +298,12 @@ func (s *Scheduler) taskAssignments(cell string) []wire.Assignment {
 	for _, name := range names {
 		t := s.tasks.byName[name]
 		cur := t.CurrentAttempt()
-		all = append(all, wire.Assignment{ID: cur.ID, App: t.App, Volumes: s.volumes.Assigned(&t.App, 0),
-			Task: &app.TaskAssignment{TaskOptions: t.TaskOptions, AlreadyStarted: !cur.StartedAt.IsZero()}})
+		all = append(all, wire.Assignment{
+			ID:      cur.ID,
+			App:     t.App,
+			Volumes: s.volumes.Assigned(&t.App, 0),
+			Task:    &app.TaskAssignment{TaskOptions: t.TaskOptions, AlreadyStarted: !cur.StartedAt.IsZero()},
+		})
 	}
 	return all
 }

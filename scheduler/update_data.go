@@ -200,7 +200,10 @@ func updateSnapshot(a app.App, p app.Placement) app.UpdateSnapshot {
 		return app.UpdateSnapshot{}
 	}
 	return app.UpdateSnapshot{
-		Name: r.Data.Snapshot, Take: p.Revision != r.From, Guard: r.Data.Guarded || p.Revision != a.Revision, Unattended: r.Data.Unattended,
+		Name:       r.Data.Snapshot,
+		Take:       p.Revision != r.From,
+		Guard:      r.Data.Guarded || p.Revision != a.Revision,
+		Unattended: r.Data.Unattended,
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"go/token"
 	"go/types"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -13,6 +14,7 @@ const (
 	hiddenStatement = "this if or switch starts with a statement that it doesn't test: put that statement on its own line"
 	tooManyValues   = "this statement assigns three or more values: give each assignment its own line"
 	mixedOperators  = "this condition mixes && and ||: add brackets, or give its parts names"
+	crowdedLiteral  = "this literal has several lines, and several fields on one of them: give each field its own line"
 )
 
 func TestStyle(t *testing.T) {
@@ -33,6 +35,14 @@ func TestStyleProblemsAreFound(t *testing.T) {
 			`a, b = b, a`,
 			`a, b, c := f()`,
 			`_ = (a && b) || c || (d && (e || f))`,
+			`_ = T{A: 1, B: 2}`,
+			"_ = T{\nA: 1,\nB: U{C: 2, D: 3},\n}",
+			"_ = map[K]int{\nA: 1, B: 2,\n}",
+			"_ = []int{\n1, 2,\n}",
+		},
+		crowdedLiteral: {
+			"_ = T{\nA: 1, B: 2,\n}",
+			"_ = T{A: 1, B: func() {\n}}",
 		},
 		hiddenStatement: {
 			`if mu.Unlock(); err != nil {}`,
@@ -76,11 +86,38 @@ func checkStyle(t *testing.T, name string, code any, report func(at token.Positi
 		t.Fatal(err)
 	}
 
+	isTest := strings.HasSuffix(name, "_test.go")
 	for node := range ast.Preorder(file) {
 		if problem := styleProblem(node); problem != "" {
 			report(positions.Position(node.Pos()), problem)
 		}
+		if literal, ok := node.(*ast.CompositeLit); ok && !isTest && isCrowded(literal, positions) {
+			report(positions.Position(node.Pos()), crowdedLiteral)
+		}
 	}
+}
+
+// isCrowded reports whether the literal of a struct has several lines, and names two fields on one of them.
+func isCrowded(literal *ast.CompositeLit, positions *token.FileSet) bool {
+	line := func(at token.Pos) int { return positions.Position(at).Line }
+	_, isMap := literal.Type.(*ast.MapType)
+	if isMap || line(literal.Lbrace) == line(literal.Rbrace) {
+		return false
+	}
+
+	for i, element := range literal.Elts {
+		pair, ok := element.(*ast.KeyValueExpr)
+		if !ok {
+			return false
+		}
+		if _, isField := pair.Key.(*ast.Ident); !isField {
+			return false
+		}
+		if i > 0 && line(literal.Elts[i-1].End()) == line(element.Pos()) {
+			return true
+		}
+	}
+	return false
 }
 
 // styleProblem returns what is wrong with a node itself, or "".

@@ -320,16 +320,23 @@ func (c *Client) networkError(ctx context.Context, err error) error {
 			Kinds: []error{api.ErrUntrusted, err},
 		}
 	case len(c.Addresses()) > 1:
-		return &api.Error{Kinds: []error{app.ErrUnavailable, err}, Message: fmt.Sprintf(
-			"can't reach the brains at %s: check that they are running (%v)", strings.Join(c.Addresses(), ", "), err)}
+		return &api.Error{
+			Kinds: []error{app.ErrUnavailable, err},
+			Message: fmt.Sprintf(
+				"can't reach the brains at %s: check that they are running (%v)", strings.Join(c.Addresses(), ", "), err),
+		}
 	case errors.As(err, &name):
-		return &api.Error{Message: fmt.Sprintf("can't resolve the address of the brain at %s: check its name (%v)", c.URL(), err), Kinds: []error{
-			app.ErrUnavailable, err,
-		}}
+		return &api.Error{
+			Message: fmt.Sprintf("can't resolve the address of the brain at %s: check its name (%v)", c.URL(), err),
+			Kinds: []error{
+				app.ErrUnavailable, err,
+			},
+		}
 	}
 
 	return &api.Error{
-		Message: fmt.Sprintf("can't reach the brain at %s: check that it is running (%v)", c.URL(), err), Kinds: []error{app.ErrUnavailable, err},
+		Message: fmt.Sprintf("can't reach the brain at %s: check that it is running (%v)", c.URL(), err),
+		Kinds:   []error{app.ErrUnavailable, err},
 	}
 }
 

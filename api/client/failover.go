@@ -58,9 +58,12 @@ func (f failover) RoundTrip(req *http.Request) (*http.Response, error) {
 		case err != nil && (alone || ctx.Err() != nil):
 			return nil, err
 		case err != nil && sent && req.Method != http.MethodGet && req.Method != http.MethodHead:
-			return nil, &api.Error{Kinds: []error{app.ErrUnavailable, err}, Message: fmt.Sprintf(
-				"lost the connection to the brain at %s before it answered, so the request may or may not have taken effect: check, and try again",
-				l.base)}
+			return nil, &api.Error{
+				Kinds: []error{app.ErrUnavailable, err},
+				Message: fmt.Sprintf(
+					"lost the connection to the brain at %s before it answered, so the request may or may not have taken effect: check, and try again",
+					l.base),
+			}
 		case alone: // a term is ending, unless the brain has already waited for the next one
 			again = again && resp.StatusCode == http.StatusServiceUnavailable && !waited(resp)
 		default:

@@ -63,7 +63,9 @@ func (c *Client) dialSession(ctx context.Context, to api.Target) (sessions.Conn,
 	}}
 
 	conn, _, err := websocket.Dial(ctx, c.URL()+to.URI(), &websocket.DialOptions{
-		HTTPClient: &client, HTTPHeader: header, CompressionMode: websocket.CompressionDisabled,
+		HTTPClient:      &client,
+		HTTPHeader:      header,
+		CompressionMode: websocket.CompressionDisabled,
 	})
 	switch {
 	case refused != nil:

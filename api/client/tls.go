@@ -113,7 +113,8 @@ func parseHash(text string) ([sha256.Size]byte, error) {
 func verify(chain, roots []*x509.Certificate, now time.Time) error {
 	if len(roots) == 0 {
 		return &tls.CertificateVerificationError{
-			UnverifiedCertificates: chain, Err: errors.New("the server's certificate chain doesn't contain the CA with the expected hash"),
+			UnverifiedCertificates: chain,
+			Err:                    errors.New("the server's certificate chain doesn't contain the CA with the expected hash"),
 		}
 	}
 

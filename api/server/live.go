@@ -357,10 +357,25 @@ func newLiveApp(st app.Status) liveApp {
 
 func liveInstance(in app.Instance) api.LiveInstance {
 	v := api.LiveInstance{
-		ID: in.ID, App: in.App, Index: in.Index, Revision: in.Revision, GUID: in.GUID, Cell: in.Cell,
-		State: in.State, Since: millis(in.Since), Unready: in.Unready, Draining: in.Draining, Stopping: in.Stopping, Paused: in.Frozen(),
-		Health: in.Health, Crashes: in.Crashes, Reason: in.Reason, Cause: in.Cause, RetryAt: millis(in.RetryAt),
-		MemoryMB: in.MemoryMB, DiskMB: in.DiskMB,
+		ID:       in.ID,
+		App:      in.App,
+		Index:    in.Index,
+		Revision: in.Revision,
+		GUID:     in.GUID,
+		Cell:     in.Cell,
+		State:    in.State,
+		Since:    millis(in.Since),
+		Unready:  in.Unready,
+		Draining: in.Draining,
+		Stopping: in.Stopping,
+		Paused:   in.Frozen(),
+		Health:   in.Health,
+		Crashes:  in.Crashes,
+		Reason:   in.Reason,
+		Cause:    in.Cause,
+		RetryAt:  millis(in.RetryAt),
+		MemoryMB: in.MemoryMB,
+		DiskMB:   in.DiskMB,
 	}
 
 	v.ID = cmp.Or(v.ID, in.Name())

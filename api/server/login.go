@@ -101,7 +101,11 @@ func (s *server) callerByToken(token string) (app.Principal, error) {
 func (s *server) showSession(c *gin.Context) {
 	who := callerOf(c)
 	out := api.LoginSession{
-		Name: who.Name, Role: string(who.Role), Projects: who.Projects, ExpiresAt: who.ExpiresAt, Password: s.hasPassword(who),
+		Name:      who.Name,
+		Role:      string(who.Role),
+		Projects:  who.Projects,
+		ExpiresAt: who.ExpiresAt,
+		Password:  s.hasPassword(who),
 	}
 	if sess, ok := s.loginSessions.get(c.GetString(sessionTokenKey)); ok {
 		out.ExpiresAt = sess.expiresAt

@@ -120,7 +120,10 @@ func New(cfg Config) http.Handler {
 	}
 
 	s := &server{
-		cfg: cfg, operations: map[string]*api.Operation{}, loginLimiter: newLoginLimiter(), limits: newUserLimits(),
+		cfg:          cfg,
+		operations:   map[string]*api.Operation{},
+		loginLimiter: newLoginLimiter(),
+		limits:       newUserLimits(),
 	}
 	if cfg.Operations == nil {
 		s.cfg.Operations = operations.InMemory(s.emit, cfg.Log)

@@ -51,10 +51,17 @@ type Names struct {
 // may take. projects must include projects that only have users so far. The apps' projects are added.
 func NewNames(domain string, reserved []string, projects []app.Project, apps iter.Seq[app.App]) *Names {
 	n := &Names{
-		domain: domain, reserved: reserved, projects: projects,
-		hosts: map[string][]string{}, serverNames: map[string][]string{}, bases: map[string][]string{}, numbered: map[string][]string{},
-		routerPorts: map[string][]string{}, networks: map[string][]string{}, inNetwork: map[[2]string][]string{},
-		aliases: map[string][]string{},
+		domain:      domain,
+		reserved:    reserved,
+		projects:    projects,
+		hosts:       map[string][]string{},
+		serverNames: map[string][]string{},
+		bases:       map[string][]string{},
+		numbered:    map[string][]string{},
+		routerPorts: map[string][]string{},
+		networks:    map[string][]string{},
+		inNetwork:   map[[2]string][]string{},
+		aliases:     map[string][]string{},
 	}
 
 	for _, p := range projects {

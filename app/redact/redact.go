@@ -57,12 +57,15 @@ func SecretsIn(v any) (all []string) {
 
 // Rewrite returns v with f applied to every value and every word of a command that may have a secret. It doesn't modify v.
 func Rewrite[T any](v T, f func(text string) string) T {
-	return mapWith(v, secretMapper{withCommands: true, secret: func(kind secretKind, text string) string {
-		if kind == secretValue || kind == secretCommand {
-			return f(text)
-		}
-		return text
-	}})
+	return mapWith(v, secretMapper{
+		withCommands: true,
+		secret: func(kind secretKind, text string) string {
+			if kind == secretValue || kind == secretCommand {
+				return f(text)
+			}
+			return text
+		},
+	})
 }
 
 // A secretMapper replaces the secrets in a value.

@@ -107,8 +107,9 @@ func ServeBackupLink(ctx context.Context, session Conn, repository http.Handler,
 	l := newBackupLink(ctx, session, ChanStdin, ChanStdout, report)
 	var serving sync.RWMutex
 	srv := &http.Server{
-		Protocols: unencryptedHTTP2(), BaseContext: func(net.Listener) context.Context { return l.ctx },
-		HTTP2: &http.HTTP2Config{MaxConcurrentStreams: 16, MaxReceiveBufferPerConnection: 4<<20 - 1, MaxReceiveBufferPerStream: 512 << 10},
+		Protocols:   unencryptedHTTP2(),
+		BaseContext: func(net.Listener) context.Context { return l.ctx },
+		HTTP2:       &http.HTTP2Config{MaxConcurrentStreams: 16, MaxReceiveBufferPerConnection: 4<<20 - 1, MaxReceiveBufferPerStream: 512 << 10},
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			serving.RLock()
 			defer serving.RUnlock()
@@ -201,8 +202,10 @@ func (l *BackupLink) Repository() http.Handler {
 			http.Error(w, err.Error(), http.StatusBadGateway)
 		},
 		Transport: &http.Transport{
-			Protocols: unencryptedHTTP2(), MaxConnsPerHost: 1, DisableCompression: true,
-			HTTP2: &http.HTTP2Config{StrictMaxConcurrentRequests: true},
+			Protocols:          unencryptedHTTP2(),
+			MaxConnsPerHost:    1,
+			DisableCompression: true,
+			HTTP2:              &http.HTTP2Config{StrictMaxConcurrentRequests: true},
 			DialContext: func(context.Context, string, string) (net.Conn, error) {
 				if c, ok := <-conns; ok {
 					return c, nil

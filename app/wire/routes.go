@@ -107,9 +107,24 @@ type RouteInstance struct {
 // NewRouteInstance returns the part of in that routers need.
 func NewRouteInstance(in *app.Instance) RouteInstance {
 	return RouteInstance{
-		ID: in.ID, App: in.App, Index: in.Index, Revision: in.Revision, GUID: in.GUID, Cell: in.Cell,
-		State: in.State, Since: in.Since, Unready: in.Unready, Draining: in.Draining, Stopping: in.Stopping, Stray: in.Stray,
-		Health: in.Health, NotListening: in.NotListening, IP: in.IP, Host: in.Host, Ports: in.Ports, StopsWhenIdle: in.StopsWhenIdle(),
+		ID:            in.ID,
+		App:           in.App,
+		Index:         in.Index,
+		Revision:      in.Revision,
+		GUID:          in.GUID,
+		Cell:          in.Cell,
+		State:         in.State,
+		Since:         in.Since,
+		Unready:       in.Unready,
+		Draining:      in.Draining,
+		Stopping:      in.Stopping,
+		Stray:         in.Stray,
+		Health:        in.Health,
+		NotListening:  in.NotListening,
+		IP:            in.IP,
+		Host:          in.Host,
+		Ports:         in.Ports,
+		StopsWhenIdle: in.StopsWhenIdle(),
 	}
 }
 
@@ -120,18 +135,43 @@ func (in RouteInstance) Instance() app.Instance {
 		sleep = &app.SleepStatus{SleepPolicy: app.SleepPolicy{Stop: true}}
 	}
 	return app.Instance{
-		ID: in.ID, App: in.App, Index: in.Index, Revision: in.Revision, GUID: in.GUID, Cell: in.Cell,
-		State: in.State, Since: in.Since, Unready: in.Unready, Draining: in.Draining, Stopping: in.Stopping, Stray: in.Stray,
-		Health: in.Health, NotListening: in.NotListening, IP: in.IP, Host: in.Host, Ports: in.Ports, Sleep: sleep,
+		ID:           in.ID,
+		App:          in.App,
+		Index:        in.Index,
+		Revision:     in.Revision,
+		GUID:         in.GUID,
+		Cell:         in.Cell,
+		State:        in.State,
+		Since:        in.Since,
+		Unready:      in.Unready,
+		Draining:     in.Draining,
+		Stopping:     in.Stopping,
+		Stray:        in.Stray,
+		Health:       in.Health,
+		NotListening: in.NotListening,
+		IP:           in.IP,
+		Host:         in.Host,
+		Ports:        in.Ports,
+		Sleep:        sleep,
 	}
 }
 
 // NewRouteConfig returns the part of s that routers need.
 func NewRouteConfig(s app.Status) RouteConfig {
 	r := RouteConfig{
-		Name: s.App.Name, Ports: s.App.Ports, Routes: s.App.Routes, NoRoutes: s.App.NoRoutes,
-		HostLabel: s.App.HostLabel, RouterPorts: s.App.RouterPorts, Address: s.App.Address, Aliases: s.App.Aliases,
-		Addresses: s.App.Addresses, Clients: s.App.Clients, Networks: s.App.Networks, Awaited: s.Awaited, Stopped: s.App.Stopped,
+		Name:        s.App.Name,
+		Ports:       s.App.Ports,
+		Routes:      s.App.Routes,
+		NoRoutes:    s.App.NoRoutes,
+		HostLabel:   s.App.HostLabel,
+		RouterPorts: s.App.RouterPorts,
+		Address:     s.App.Address,
+		Aliases:     s.App.Aliases,
+		Addresses:   s.App.Addresses,
+		Clients:     s.App.Clients,
+		Networks:    s.App.Networks,
+		Awaited:     s.Awaited,
+		Stopped:     s.App.Stopped,
 	}
 	r.Isolated = s.App.Isolated
 	r.Services = s.App.BoundServices()
@@ -178,19 +218,36 @@ func (r RouteConfig) Status(buffer []app.Instance) app.Status {
 
 	return app.Status{
 		App: app.App{
-			Name: r.Name, Spec: app.Spec{Ports: r.Ports, Access: r.Access, Compose: r.Compose},
+			Name: r.Name,
+			Spec: app.Spec{Ports: r.Ports, Access: r.Access, Compose: r.Compose},
 			Routing: app.Routing{
-				Routes: r.Routes, NoRoutes: r.NoRoutes, PortRoutes: r.PortRoutes, Aliases: r.Aliases,
-				Addresses: r.Addresses, Clients: r.Clients, Networks: r.Networks, Isolated: r.Isolated, NoEgress: r.NoEgress,
-				ProcessOf: r.ProcessOf, SleepPaths: r.SleepPaths,
+				Routes:     r.Routes,
+				NoRoutes:   r.NoRoutes,
+				PortRoutes: r.PortRoutes,
+				Aliases:    r.Aliases,
+				Addresses:  r.Addresses,
+				Clients:    r.Clients,
+				Networks:   r.Networks,
+				Isolated:   r.Isolated,
+				NoEgress:   r.NoEgress,
+				ProcessOf:  r.ProcessOf,
+				SleepPaths: r.SleepPaths,
 			},
 			AppStatus: app.AppStatus{
-				Stopped: r.Stopped, HostLabel: r.HostLabel, ProjectHosts: r.ProjectHosts, RouterPorts: r.RouterPorts, Address: r.Address,
-				ChosenPorts: r.ChosenPorts,
+				Stopped:      r.Stopped,
+				HostLabel:    r.HostLabel,
+				ProjectHosts: r.ProjectHosts,
+				RouterPorts:  r.RouterPorts,
+				Address:      r.Address,
+				ChosenPorts:  r.ChosenPorts,
 			},
 		},
-		Instances: instances, Awaited: r.Awaited, PortsClosed: r.PortsClosed, ForkOf: r.ForkOf, ForkAuth: r.ForkAuth,
-		ForkKey: r.ForkKey,
+		Instances:   instances,
+		Awaited:     r.Awaited,
+		PortsClosed: r.PortsClosed,
+		ForkOf:      r.ForkOf,
+		ForkAuth:    r.ForkAuth,
+		ForkKey:     r.ForkKey,
 	}
 }
 
@@ -289,6 +346,9 @@ func serviceNames(s app.Status) ServiceNames {
 
 	return ServiceNames{
 		Origin:        app.ComposeOrigin{Service: a.Origin.Service, ContainerName: a.Origin.ContainerName},
-		AliasNetworks: a.AliasNetworks, Links: a.Links, Replicas: a.DesiredInstances(), Down: ended >= a.DesiredInstances(),
+		AliasNetworks: a.AliasNetworks,
+		Links:         a.Links,
+		Replicas:      a.DesiredInstances(),
+		Down:          ended >= a.DesiredInstances(),
 	}
 }

@@ -47,10 +47,18 @@ func (c converter) build(s types.ServiceConfig, neededBy []string) *manifest.Bui
 	}
 
 	out := &manifest.Build{
-		Dir: b.Context, Tags: append([]string{cmp.Or(s.Image, strings.ToLower(c.project.Name+"-"+s.Name))}, b.Tags...),
+		Dir:  b.Context,
+		Tags: append([]string{cmp.Or(s.Image, strings.ToLower(c.project.Name+"-"+s.Name))}, b.Tags...),
 		Build: app.Build{
-			Image: image, Source: filepath.Base(b.Context), Dockerfile: filepath.ToSlash(b.Dockerfile), Inline: b.DockerfileInline,
-			Target: b.Target, Args: environment(b.Args), NoCache: b.NoCache, Labels: b.Labels, ProjectTags: !b.Pull,
+			Image:       image,
+			Source:      filepath.Base(b.Context),
+			Dockerfile:  filepath.ToSlash(b.Dockerfile),
+			Inline:      b.DockerfileInline,
+			Target:      b.Target,
+			Args:        environment(b.Args),
+			NoCache:     b.NoCache,
+			Labels:      b.Labels,
+			ProjectTags: !b.Pull,
 		},
 	}
 

@@ -171,8 +171,15 @@ func load(ctx context.Context, vars *resolver, files []File, services []string, 
 		project.Name = ProjectName(project.Name)
 	}
 
-	out = Project{Name: setName(project.Name), LocalFiles: r.loaded.files, Env: project.Environment, model: project,
-		reader: vars.reader, NamedByVariable: named, Disabled: slices.Sorted(maps.Keys(project.DisabledServices))}
+	out = Project{
+		Name:            setName(project.Name),
+		LocalFiles:      r.loaded.files,
+		Env:             project.Environment,
+		model:           project,
+		reader:          vars.reader,
+		NamedByVariable: named,
+		Disabled:        slices.Sorted(maps.Keys(project.DisabledServices)),
+	}
 	out.Variables = vars.result(r.unsetVars)
 	out.notes = vars.notes
 	for _, f := range r.loaded.files {
@@ -279,8 +286,12 @@ type projectLoader struct {
 
 func newProjectLoader(vars *resolver) *projectLoader {
 	return &projectLoader{
-		unsetVars: map[string]bool{}, absolute: map[string]bool{}, hookValues: map[string]bool{},
-		loaded: loadedFiles{dirs: []string{vars.dir}}, reader: vars.reader, vars: vars,
+		unsetVars:  map[string]bool{},
+		absolute:   map[string]bool{},
+		hookValues: map[string]bool{},
+		loaded:     loadedFiles{dirs: []string{vars.dir}},
+		reader:     vars.reader,
+		vars:       vars,
 	}
 }
 
@@ -334,7 +345,8 @@ func (l *projectLoader) options(details types.ConfigDetails) []func(*loader.Opti
 	return []func(*loader.Options){func(o *loader.Options) {
 		o.SetProjectName(cmp.Or(named, loader.NormalizeProjectName(filepath.Base(details.WorkingDir))), named != "")
 		o.Interpolate = &interpolation.Options{
-			Substitute: l.substitute, LookupValue: details.LookupEnv,
+			Substitute:      l.substitute,
+			LookupValue:     details.LookupEnv,
 			TypeCastMapping: l.loaded.watch(l.reader, l.withShortSyntax(o.Interpolate.TypeCastMapping)),
 		}
 		o.SkipResolveEnvironment = true // see resolveEnvironment

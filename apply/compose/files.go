@@ -122,7 +122,11 @@ func (c converter) bind(a *app.App, v types.ServiceVolumeConfig) bool {
 				"unless a volume already has the file", v.Source)
 		}
 		a.Volumes = append(a.Volumes, app.Volume{
-			Source: c.dirVolume(v.Source), Path: path.Clean(v.Target), ReadOnly: v.ReadOnly, Shared: true, Folder: v.Source,
+			Source:   c.dirVolume(v.Source),
+			Path:     path.Clean(v.Target),
+			ReadOnly: v.ReadOnly,
+			Shared:   true,
+			Folder:   v.Source,
 		})
 		return true
 	}

@@ -172,7 +172,11 @@ func (c converter) preStart() (hooks []app.Hook) {
 			c.addUnsupported("pre_start: per_replica: hooks run once for the whole service, as in Docker Compose: remove it")
 		}
 		hook := c.hooks("pre_start", []types.ServiceHook{{
-			Command: h.Command, User: h.User, Privileged: h.Privileged, WorkingDir: h.WorkingDir, Environment: h.Environment,
+			Command:     h.Command,
+			User:        h.User,
+			Privileged:  h.Privileged,
+			WorkingDir:  h.WorkingDir,
+			Environment: h.Environment,
 		}})[0]
 		if h.Image != c.service.Image && (c.service.Image != "" || h.Image != c.project.Name+"-"+c.service.Name) { // the loader's default
 			hook.Image = h.Image

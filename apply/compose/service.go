@@ -35,9 +35,19 @@ func (c converter) spec() manifest.Spec {
 	s := c.service
 	a := app.App{
 		Name: AppName(s.Name),
-		Spec: app.Spec{Image: s.Image, Command: s.Entrypoint, Args: s.Command, Dir: s.WorkingDir, User: user(s.User),
-			Privileged: s.Privileged, MemoryMB: c.memory(), CPUWeight: cpuWeight(s.CPUShares), Env: environment(s.Environment)},
-		Scale: app.Scale{Instances: 1}, Routing: app.Routing{Networks: c.networks(), Addresses: c.addresses(), Links: c.links()},
+		Spec: app.Spec{
+			Image:      s.Image,
+			Command:    s.Entrypoint,
+			Args:       s.Command,
+			Dir:        s.WorkingDir,
+			User:       user(s.User),
+			Privileged: s.Privileged,
+			MemoryMB:   c.memory(),
+			CPUWeight:  cpuWeight(s.CPUShares),
+			Env:        environment(s.Environment),
+		},
+		Scale:   app.Scale{Instances: 1},
+		Routing: app.Routing{Networks: c.networks(), Addresses: c.addresses(), Links: c.links()},
 	}
 
 	a.Compose = true
@@ -166,10 +176,16 @@ func (c converter) dependsOn(a *app.App) []manifest.Dependency {
 	for _, name := range slices.Sorted(maps.Keys(c.service.DependsOn)) {
 		d := c.service.DependsOn[name]
 		all = append(all, manifest.Dependency{
-			App: AppName(name), Condition: manifest.Condition(d.Condition), Optional: !d.Required, Restart: d.Restart,
+			App:       AppName(name),
+			Condition: manifest.Condition(d.Condition),
+			Optional:  !d.Required,
+			Restart:   d.Restart,
 		})
 		a.Origin.DependsOn = append(a.Origin.DependsOn, app.ComposeDependency{
-			Service: name, Condition: d.Condition, Optional: !d.Required, Restart: d.Restart,
+			Service:   name,
+			Condition: d.Condition,
+			Optional:  !d.Required,
+			Restart:   d.Restart,
 		})
 	}
 	return all
@@ -249,8 +265,11 @@ func (c converter) healthCheck(a *app.App) {
 	}
 
 	in := app.Healthcheck{
-		Test: h.Test, Interval: duration(h.Interval), Timeout: duration(h.Timeout),
-		StartPeriod: duration(h.StartPeriod), StartInterval: duration(h.StartInterval),
+		Test:          h.Test,
+		Interval:      duration(h.Interval),
+		Timeout:       duration(h.Timeout),
+		StartPeriod:   duration(h.StartPeriod),
+		StartInterval: duration(h.StartInterval),
 	}
 	if h.Disable {
 		in.Test = []string{"NONE"}

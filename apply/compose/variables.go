@@ -94,8 +94,16 @@ func newResolver(reader *safefs.Reader, dir string, shell map[string]string, sto
 	}
 
 	return &resolver{
-		Stored: stored, reader: reader, dir: dir, shell: shell, forced: forced, asked: map[string]bool{},
-		found: map[string]bool{}, foreign: map[string]bool{}, whole: map[string]bool{}, use: VariableUse{EnvFiles: map[string][]byte{}},
+		Stored:  stored,
+		reader:  reader,
+		dir:     dir,
+		shell:   shell,
+		forced:  forced,
+		asked:   map[string]bool{},
+		found:   map[string]bool{},
+		foreign: map[string]bool{},
+		whole:   map[string]bool{},
+		use:     VariableUse{EnvFiles: map[string][]byte{}},
 	}
 }
 

@@ -23,8 +23,12 @@ func (c converter) watchRules() (rules []manifest.WatchRule) {
 
 	for _, t := range c.service.Develop.Watch {
 		r := manifest.WatchRule{
-			Path: t.Path, Include: t.Include, Ignore: t.Ignore, InitialSync: t.InitialSync,
-			Rebuild: t.Action == types.WatchActionRebuild, Restart: strings.HasSuffix(string(t.Action), "restart"),
+			Path:        t.Path,
+			Include:     t.Include,
+			Ignore:      t.Ignore,
+			InitialSync: t.InitialSync,
+			Rebuild:     t.Action == types.WatchActionRebuild,
+			Restart:     strings.HasSuffix(string(t.Action), "restart"),
 		}
 		if strings.HasPrefix(string(t.Action), "sync") {
 			r.Target = path.Join("/", t.Target)

@@ -143,9 +143,16 @@ func (t *Template) App(ctx context.Context, name string, v app.ServiceVersion, v
 
 // Service returns the service with a unique name, with its credentials. variables is a result of Generate.
 func (t *Template) Service(name string, variables map[string]string) (app.Service, error) {
-	s := app.Service{Name: name, ServiceSpec: app.ServiceSpec{
-		Template: t.Name, URLVariable: t.URLVariable, Port: t.Port, Tags: slices.Clone(t.Tags), Credentials: map[string]json.RawMessage{},
-	}}
+	s := app.Service{
+		Name: name,
+		ServiceSpec: app.ServiceSpec{
+			Template:    t.Name,
+			URLVariable: t.URLVariable,
+			Port:        t.Port,
+			Tags:        slices.Clone(t.Tags),
+			Credentials: map[string]json.RawMessage{},
+		},
+	}
 	s.App, _ = app.SplitName(name)
 
 	known := map[string]string{"HOST": s.Host()}

@@ -89,8 +89,14 @@ func ParseLRP(data []byte) (Spec, []string, error) {
 	a := app.App{
 		Name: l.ProcessGUID,
 		Spec: app.Spec{
-			Image: image, MemoryMB: l.MemoryMB, DiskMB: l.DiskMB, CPUWeight: l.CPUWeight, Ports: l.Ports, Privileged: l.Privileged,
-			StartTimeout: app.Duration(time.Duration(l.StartTimeout) * time.Second), Env: map[string]string{},
+			Image:        image,
+			MemoryMB:     l.MemoryMB,
+			DiskMB:       l.DiskMB,
+			CPUWeight:    l.CPUWeight,
+			Ports:        l.Ports,
+			Privileged:   l.Privileged,
+			StartTimeout: app.Duration(time.Duration(l.StartTimeout) * time.Second),
+			Env:          map[string]string{},
 		},
 		Scale: app.Scale{Instances: l.Instances},
 	}

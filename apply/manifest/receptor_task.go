@@ -55,9 +55,17 @@ func ParseReceptorTask(text []byte) (t app.Task, ignored []string, err error) {
 	}
 
 	t = app.Task{Name: r.GUID, TaskOptions: app.TaskOptions{ResultFile: r.ResultFile, CallbackURL: r.Callback}}
-	t.App = app.App{Name: r.GUID, Scale: app.Scale{Instances: 1}, Spec: app.Spec{
-		MemoryMB: r.MemoryMB, DiskMB: r.DiskMB, CPUWeight: r.CPUWeight, Privileged: r.Privileged, Env: map[string]string{},
-	}}
+	t.App = app.App{
+		Name:  r.GUID,
+		Scale: app.Scale{Instances: 1},
+		Spec: app.Spec{
+			MemoryMB:   r.MemoryMB,
+			DiskMB:     r.DiskMB,
+			CPUWeight:  r.CPUWeight,
+			Privileged: r.Privileged,
+			Env:        map[string]string{},
+		},
+	}
 	for _, v := range r.Env {
 		t.App.Env[v.Name] = v.Value
 	}

@@ -99,8 +99,15 @@ func (d Directory) Users() []api.UserStatus {
 
 func userStatus(u auth.User) api.UserStatus {
 	return api.UserStatus{
-		ID: u.ID, Name: u.Name, Role: string(u.Role), Projects: u.Projects,
-		Password: u.Password, CreatedAt: u.Created, ChangedAt: u.Changed, InvitedUntil: u.InvitedUntil, Pending: !u.HasToken && !u.Password,
+		ID:           u.ID,
+		Name:         u.Name,
+		Role:         string(u.Role),
+		Projects:     u.Projects,
+		Password:     u.Password,
+		CreatedAt:    u.Created,
+		ChangedAt:    u.Changed,
+		InvitedUntil: u.InvitedUntil,
+		Pending:      !u.HasToken && !u.Password,
 	}
 }
 

@@ -201,12 +201,22 @@ func New(cfg Config) *Agent {
 
 	life, endLife := context.WithCancel(context.Background())
 	return &Agent{
-		life: life, endLife: endLife,
-		cfg: cfg, records: recordStore{cfg.Dir, cfg.SecretKey}, prober: health.NewProber(cfg.Runtime, cfg.Dial),
-		startSlots: make(chan struct{}, 2*runtime.NumCPU()), retrySlots: make(chan struct{}, 1), diskScanSlots: make(chan struct{}, maxDiskScans),
-		reportNeeded: notify.NewSignal(), pruneRequests: make(chan wire.ImagePrune, 1),
-		instances: map[string]*instance{}, failedStarts: map[string]uint64{}, volumeClaims: newVolumeClaims(),
-		leases: leaseEnforcer{restored: make(chan struct{})}, sleepGroups: map[string]*sleepGroup{}, reclaimSlot: make(chan struct{}, 1),
+		life:          life,
+		endLife:       endLife,
+		cfg:           cfg,
+		records:       recordStore{cfg.Dir, cfg.SecretKey},
+		prober:        health.NewProber(cfg.Runtime, cfg.Dial),
+		startSlots:    make(chan struct{}, 2*runtime.NumCPU()),
+		retrySlots:    make(chan struct{}, 1),
+		diskScanSlots: make(chan struct{}, maxDiskScans),
+		reportNeeded:  notify.NewSignal(),
+		pruneRequests: make(chan wire.ImagePrune, 1),
+		instances:     map[string]*instance{},
+		failedStarts:  map[string]uint64{},
+		volumeClaims:  newVolumeClaims(),
+		leases:        leaseEnforcer{restored: make(chan struct{})},
+		sleepGroups:   map[string]*sleepGroup{},
+		reclaimSlot:   make(chan struct{}, 1),
 	}
 }
 

@@ -31,7 +31,13 @@ func (a *Agent) strays() (all []wire.Assignment) {
 		if s := in.state(); s.Stray() {
 			as := s.Assignment
 			all = append(all, wire.Assignment{
-				ID: as.ID, Index: as.Index, App: as.App, Task: as.Task, Volumes: as.Volumes, ChangedAt: as.ChangedAt, Fork: as.Fork,
+				ID:        as.ID,
+				Index:     as.Index,
+				App:       as.App,
+				Task:      as.Task,
+				Volumes:   as.Volumes,
+				ChangedAt: as.ChangedAt,
+				Fork:      as.Fork,
 			})
 		}
 	}

@@ -22,8 +22,12 @@ func hostMounts(a app.App, allowed app.HostResources) ([]cells.HostMount, error)
 	for _, v := range a.Volumes {
 		if v.IsHostPath() {
 			mounts = append(mounts, cells.HostMount{
-				Dir: v.Source, Root: allowed.AllowedPath(v.Source, !v.ReadOnly), Writable: allowed.WritablePaths(), Path: v.Path, ReadOnly: v.ReadOnly,
-				Grant: v.Grant,
+				Dir:      v.Source,
+				Root:     allowed.AllowedPath(v.Source, !v.ReadOnly),
+				Writable: allowed.WritablePaths(),
+				Path:     v.Path,
+				ReadOnly: v.ReadOnly,
+				Grant:    v.Grant,
 			})
 		}
 	}

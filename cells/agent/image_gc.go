@@ -21,9 +21,13 @@ func (a *Agent) runImageGC(ctx context.Context) {
 		return
 	}
 
-	a.cfg.Disk.Add(diskspace.Cleaner{Dir: a.cfg.Dir, Cost: diskspace.Copy, Clean: func(ctx context.Context, enough func() bool) {
-		a.deleteImages(ctx, cells.ImageGCPolicy{UnusedFor: a.cfg.ImageAge, DiskFull: func() bool { return !enough() }})
-	}})
+	a.cfg.Disk.Add(diskspace.Cleaner{
+		Dir:  a.cfg.Dir,
+		Cost: diskspace.Copy,
+		Clean: func(ctx context.Context, enough func() bool) {
+			a.deleteImages(ctx, cells.ImageGCPolicy{UnusedFor: a.cfg.ImageAge, DiskFull: func() bool { return !enough() }})
+		},
+	})
 	a.cfg.Disk.Add(diskspace.Cleaner{Dir: a.cfg.Dir, Cost: diskspace.Cache, Clean: func(context.Context, func() bool) { a.emptyBuildCache() }})
 	tick := time.NewTicker(imageGCInterval)
 	defer tick.Stop()

@@ -42,8 +42,13 @@ type lastWriter struct {
 func writerOf(s *lifecycle.State, c claim) lastWriter {
 	as := s.Assignment
 	w := lastWriter{
-		App: as.App.Name, Index: as.Index, Image: as.App.PinnedImage(), Set: as.App.ApplySet, Subpath: c.data.Mount.Subpath,
-		Store: s.Store, ChangedAt: as.ChangedAt,
+		App:       as.App.Name,
+		Index:     as.Index,
+		Image:     as.App.PinnedImage(),
+		Set:       as.App.ApplySet,
+		Subpath:   c.data.Mount.Subpath,
+		Store:     s.Store,
+		ChangedAt: as.ChangedAt,
 	}
 	if !as.App.AllowOverlap {
 		w.Peers = as.App.DataPeers

@@ -114,11 +114,21 @@ func (a *Agent) collectReport() wire.CellReport {
 	var leases wire.CellReport
 	a.cfg.Leases.AddTo(&leases) // before the volumes are listed
 	return wire.CellReport{
-		Fences: leases.Fences, Lapses: leases.Lapses, Leases: leases.Leases,
-		Cell: a.cfg.ID, Instances: a.Instances(), Strays: a.strays(), Images: a.reportedImages(), HostStatus: a.hostStatus(),
-		Snapshots: noSnapshots == "", NoSnapshots: noSnapshots,
-		Volumes: a.reportedVolumes(), HostResources: a.cfg.HostResources(), Problems: a.cfg.Problems(),
-		Tunnel: a.cfg.PrivateNetwork.Tunnel(), Node: a.cfg.PrivateNetwork.Node(),
+		Fences:        leases.Fences,
+		Lapses:        leases.Lapses,
+		Leases:        leases.Leases,
+		Cell:          a.cfg.ID,
+		Instances:     a.Instances(),
+		Strays:        a.strays(),
+		Images:        a.reportedImages(),
+		HostStatus:    a.hostStatus(),
+		Snapshots:     noSnapshots == "",
+		NoSnapshots:   noSnapshots,
+		Volumes:       a.reportedVolumes(),
+		HostResources: a.cfg.HostResources(),
+		Problems:      a.cfg.Problems(),
+		Tunnel:        a.cfg.PrivateNetwork.Tunnel(),
+		Node:          a.cfg.PrivateNetwork.Node(),
 	}
 }
 

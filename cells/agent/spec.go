@@ -80,13 +80,28 @@ func buildSpec(a app.App, img cells.Image, p runtimeInfo) (cells.Spec, error) {
 
 	options := containerOptions(a, img)
 	return cells.Spec{
-		GUID: p.guid, App: a.Name, Index: p.index, Image: img.Name,
-		Args: command, Env: env, Dir: cmp.Or(a.Dir, img.Dir, "/"), User: cmp.Or(a.User, img.User),
-		MemoryMB: a.MemoryMB, CPUWeight: a.CPUWeight, MaxPIDs: cmp.Or(options.PIDsLimit, app.MaxPIDs),
-		Volumes: withoutMounts(img.Volumes, a, p.files),
-		Mounts:  p.mounts, HostMounts: p.hostMounts, Secrets: p.secrets, Files: p.files, Privileged: a.Privileged,
-		Attachment: p.attachment, Nameserver: p.nameserver, ContainerOptions: options,
-		Attachable: a.Compose, Attached: a.Compose && a.Origin.Attached,
+		GUID:             p.guid,
+		App:              a.Name,
+		Index:            p.index,
+		Image:            img.Name,
+		Args:             command,
+		Env:              env,
+		Dir:              cmp.Or(a.Dir, img.Dir, "/"),
+		User:             cmp.Or(a.User, img.User),
+		MemoryMB:         a.MemoryMB,
+		CPUWeight:        a.CPUWeight,
+		MaxPIDs:          cmp.Or(options.PIDsLimit, app.MaxPIDs),
+		Volumes:          withoutMounts(img.Volumes, a, p.files),
+		Mounts:           p.mounts,
+		HostMounts:       p.hostMounts,
+		Secrets:          p.secrets,
+		Files:            p.files,
+		Privileged:       a.Privileged,
+		Attachment:       p.attachment,
+		Nameserver:       p.nameserver,
+		ContainerOptions: options,
+		Attachable:       a.Compose,
+		Attached:         a.Compose && a.Origin.Attached,
 	}, nil
 }
 

@@ -95,7 +95,11 @@ func (in *instance) launch(ctx context.Context, s *lifecycle.State, img cells.Im
 	defer done()
 
 	in.send(lifecycle.Prepared{
-		GUID: p.guid, Attachment: p.attachment, Domain: p.domain, StopSignal: spec.StopSignal, Command: strings.Join(spec.Args, " "),
+		GUID:       p.guid,
+		Attachment: p.attachment,
+		Domain:     p.domain,
+		StopSignal: spec.StopSignal,
+		Command:    strings.Join(spec.Args, " "),
 	})
 	s, err = in.await(ctx, func(s *lifecycle.State) bool {
 		if !mayLaunch(s) {

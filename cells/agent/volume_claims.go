@@ -37,8 +37,12 @@ type volumeClaims struct {
 
 func newVolumeClaims() *volumeClaims {
 	return &volumeClaims{
-		wake: notify.NewSignal(), held: map[string][]claim{}, frozen: map[string]bool{}, measuredAt: map[string]time.Time{},
-		used: map[string][]string{}, recalled: map[string]int{},
+		wake:       notify.NewSignal(),
+		held:       map[string][]claim{},
+		frozen:     map[string]bool{},
+		measuredAt: map[string]time.Time{},
+		used:       map[string][]string{},
+		recalled:   map[string]int{},
 	}
 }
 
@@ -245,7 +249,12 @@ func (in *instance) prepareVolumes(ctx context.Context) ([]cells.Mount, error) {
 		}
 
 		m := cells.Mount{
-			Path: v.Path, ReadOnly: v.ReadOnly, Shared: v.Shared, NFS: !v.IsNamed(), Subpath: v.Subpath, NoCopy: v.NoCopy,
+			Path:     v.Path,
+			ReadOnly: v.ReadOnly,
+			Shared:   v.Shared,
+			NFS:      !v.IsNamed(),
+			Subpath:  v.Subpath,
+			NoCopy:   v.NoCopy,
 		}
 		var err error
 		if v.IsNamed() {

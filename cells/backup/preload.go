@@ -203,9 +203,15 @@ func (c *capture) uploadAtRest(ctx context.Context, s *source, found *inventory,
 	}
 	defer top.Close()
 
-	u := upload{job: c.job, args: append(found.closed, found.busy...), listFiles: true, inUse: true, done: func(n int64) {
-		_ = c.link.Report(sessions.BackupReport{Done: min(n, found.total), Total: found.total}) // restic fails, too
-	}}
+	u := upload{
+		job:       c.job,
+		args:      append(found.closed, found.busy...),
+		listFiles: true,
+		inUse:     true,
+		done: func(n int64) {
+			_ = c.link.Report(sessions.BackupReport{Done: min(n, found.total), Total: found.total}) // restic fails, too
+		},
+	}
 
 	var d draft
 	detectMoves(s.live, found.dirs, func() {

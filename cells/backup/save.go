@@ -77,10 +77,13 @@ func (c *capture) save(ctx context.Context) error {
 	return c.withCache(ctx, func(cache string) error {
 		for i, s := range c.sources {
 			before := progress.Done
-			u := upload{job: c.job, done: func(n int64) {
-				progress.Done = before + min(n, sizes[i])
-				_ = c.link.Report(progress) // restic fails, too
-			}}
+			u := upload{
+				job: c.job,
+				done: func(n int64) {
+					progress.Done = before + min(n, sizes[i])
+					_ = c.link.Report(progress) // restic fails, too
+				},
+			}
 
 			u.box = view{cache: cache, env: env, mounts: []sandbox.Mount{{From: s.dir, To: dataPath}}}
 			if err := c.saveSource(ctx, s, all[i], u); err != nil {

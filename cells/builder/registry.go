@@ -27,7 +27,10 @@ func registryHosts(token string) docker.RegistryHosts {
 
 	return func(host string) ([]docker.RegistryHost, error) {
 		h := docker.RegistryHost{
-			Client: &http.Client{Transport: via}, Scheme: "http", Host: "registry", Path: "/v2",
+			Client:       &http.Client{Transport: via},
+			Scheme:       "http",
+			Host:         "registry",
+			Path:         "/v2",
 			Capabilities: docker.HostCapabilityPull | docker.HostCapabilityResolve,
 		}
 		if host == app.ClusterRegistryHost {

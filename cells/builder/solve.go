@@ -78,8 +78,11 @@ func newEngine(ctx context.Context, s *store) (_ *engine, err error) {
 
 	e.files = append(e.files, past)
 	queue, err := history.NewQueue(history.QueueOpt{
-		DB: past, LeaseManager: s.opt.LeaseManager, ContentStore: s.opt.ContentStore,
-		GarbageCollect: e.worker.GarbageCollect, GracefulStop: ctx.Done(),
+		DB:             past,
+		LeaseManager:   s.opt.LeaseManager,
+		ContentStore:   s.opt.ContentStore,
+		GarbageCollect: e.worker.GarbageCollect,
+		GracefulStop:   ctx.Done(),
 	})
 	if err != nil {
 		return nil, err

@@ -93,21 +93,27 @@ func openStore(ctx context.Context, dir, runc string, hosts docker.RegistryHosts
 	}
 
 	content := snapshot.NewContentStore(meta.ContentStore(), namespace)
-	return &store{db: db, opt: base.WorkerOpt{
-		ID: id, Root: root, MetadataStore: cache, Executor: exe,
-		Labels:           map[string]string{},
-		NetworkProviders: nets,
-		Snapshotter:      snapshot.NewSnapshotter(name, meta.Snapshotter(name), namespace, nil),
-		ContentStore:     content,
-		Applier:          apply.NewFileSystemApplier(content),
-		Differ:           walking.NewWalkingDiff(content),
-		RegistryHosts:    hosts,
-		Platforms:        []ocispecs.Platform{platforms.Normalize(platforms.DefaultSpec())},
-		LeaseManager:     leaseutil.WithNamespace(metadata.NewLeaseManager(meta), namespace),
-		GarbageCollect:   meta.GarbageCollect,
-		MountPoolRoot:    filepath.Join(root, "cachemounts"),
-		GCPolicy:         []client.PruneInfo{{All: true, MaxUsedSpace: most}},
-	}}, nil
+	return &store{
+		db: db,
+		opt: base.WorkerOpt{
+			ID:               id,
+			Root:             root,
+			MetadataStore:    cache,
+			Executor:         exe,
+			Labels:           map[string]string{},
+			NetworkProviders: nets,
+			Snapshotter:      snapshot.NewSnapshotter(name, meta.Snapshotter(name), namespace, nil),
+			ContentStore:     content,
+			Applier:          apply.NewFileSystemApplier(content),
+			Differ:           walking.NewWalkingDiff(content),
+			RegistryHosts:    hosts,
+			Platforms:        []ocispecs.Platform{platforms.Normalize(platforms.DefaultSpec())},
+			LeaseManager:     leaseutil.WithNamespace(metadata.NewLeaseManager(meta), namespace),
+			GarbageCollect:   meta.GarbageCollect,
+			MountPoolRoot:    filepath.Join(root, "cachemounts"),
+			GCPolicy:         []client.PruneInfo{{All: true, MaxUsedSpace: most}},
+		},
+	}, nil
 }
 
 // snapshotter returns overlayfs if the kernel supports it in user namespaces,

@@ -65,8 +65,10 @@ func (r *Runtime) prepareBuild(s cells.Spec, spec *specs.Spec, base uint32) erro
 	}
 
 	spec.Mounts = append(spec.Mounts, specs.Mount{
-		Destination: filepath.Dir(app.RegistrySocket), Type: "bind", Source: r.registrySocketDir(s.GUID),
-		Options: []string{"bind", "ro", "nosuid", "nodev", "noexec"},
+		Destination: filepath.Dir(app.RegistrySocket),
+		Type:        "bind",
+		Source:      r.registrySocketDir(s.GUID),
+		Options:     []string{"bind", "ro", "nosuid", "nodev", "noexec"},
 	})
 	if s.Build != cells.BuildDockerfile {
 		return nil
@@ -95,7 +97,10 @@ func (r *Runtime) prepareBuild(s cells.Spec, spec *specs.Spec, base uint32) erro
 	// The whole directory is mounted, because runc needs to find itself in it.
 	spec.Mounts = append(spec.Mounts,
 		specs.Mount{
-			Destination: filepath.Dir(app.BuildProgram), Type: "bind", Source: r.cfg.Bin, Options: []string{"bind", "ro", "nosuid", "nodev"},
+			Destination: filepath.Dir(app.BuildProgram),
+			Type:        "bind",
+			Source:      r.cfg.Bin,
+			Options:     []string{"bind", "ro", "nosuid", "nodev"},
 		},
 		specs.Mount{Destination: buildCacheDir, Type: "bind", Source: cache, Options: []string{"rbind", "rw", "nodev"}})
 	spec.Process.Env = append(spec.Process.Env, fmt.Sprintf("LATTICE_BUILD_CACHE_MB=%d", cacheMB))
@@ -113,7 +118,8 @@ func allowNesting(spec *specs.Spec) {
 	spec.Linux.ReadonlyPaths = nil
 	spec.Linux.Seccomp = seccomp.DefaultProfile(spec)
 	spec.Linux.Seccomp.Syscalls = append(spec.Linux.Seccomp.Syscalls, specs.LinuxSyscall{
-		Names: []string{"pivot_root", "keyctl"}, Action: specs.ActAllow,
+		Names:  []string{"pivot_root", "keyctl"},
+		Action: specs.ActAllow,
 	})
 }
 

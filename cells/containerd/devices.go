@@ -147,11 +147,20 @@ func addDevicePath(spec *specs.Spec, d app.Device) error {
 		minor := int64(unix.Minor(st.Rdev))
 		mode := fs.FileMode(st.Mode & 0o777)
 		spec.Linux.Devices = append(spec.Linux.Devices, specs.LinuxDevice{
-			Path: filepath.Join(d.Target, rel), Type: kind, Major: major, Minor: minor, FileMode: &mode,
-			UID: &spec.Process.User.UID, GID: &spec.Process.User.GID,
+			Path:     filepath.Join(d.Target, rel),
+			Type:     kind,
+			Major:    major,
+			Minor:    minor,
+			FileMode: &mode,
+			UID:      &spec.Process.User.UID,
+			GID:      &spec.Process.User.GID,
 		})
 		spec.Linux.Resources.Devices = append(spec.Linux.Resources.Devices, specs.LinuxDeviceCgroup{
-			Allow: true, Type: kind, Major: &major, Minor: &minor, Access: d.Access,
+			Allow:  true,
+			Type:   kind,
+			Major:  &major,
+			Minor:  &minor,
+			Access: d.Access,
 		})
 	})
 	switch {
@@ -236,7 +245,10 @@ func (r *Runtime) mountDevices(spec *specs.Spec, guid string, base uint32) error
 		}
 
 		spec.Mounts = append(spec.Mounts, specs.Mount{
-			Destination: d.Path, Type: "bind", Source: dir.Path(node), Options: []string{"bind", "nosuid", "noexec"},
+			Destination: d.Path,
+			Type:        "bind",
+			Source:      dir.Path(node),
+			Options:     []string{"bind", "nosuid", "noexec"},
 		})
 	}
 

@@ -43,8 +43,14 @@ func (r *Runtime) Exec(ctx context.Context, guid string, cmd cells.Command) (cel
 	}
 
 	ended := make(chan struct{})
-	p := &execProcess{runtime: r, guid: guid, dir: filepath.Join(r.cfg.State, "exec", guid+sessionMark+rand.Text()),
-		stdout: &outputReader{ended: ended}, stderr: &outputReader{ended: ended}, ended: ended}
+	p := &execProcess{
+		runtime: r,
+		guid:    guid,
+		dir:     filepath.Join(r.cfg.State, "exec", guid+sessionMark+rand.Text()),
+		stdout:  &outputReader{ended: ended},
+		stderr:  &outputReader{ended: ended},
+		ended:   ended,
+	}
 	if err := p.start(ctx, task, process); err != nil {
 		err = newStartError(cells.Spec{GUID: guid, Args: cmd.Args, Dir: cmd.Dir, User: cmd.User}, err)
 		if now, _ := task.Status(ctx); now.Status == client.Stopped { // a task outlives its process

@@ -43,7 +43,10 @@ func (r *Runtime) addFiles(ctx context.Context, spec *specs.Spec, s cells.Spec, 
 		}
 
 		spec.Mounts = append(spec.Mounts, specs.Mount{
-			Destination: f.Path, Type: "bind", Source: dest, Options: []string{"bind", access, "nosuid", "nodev"},
+			Destination: f.Path,
+			Type:        "bind",
+			Source:      dest,
+			Options:     []string{"bind", access, "nosuid", "nodev"},
 		})
 	}
 

@@ -212,7 +212,9 @@ func idOwner(s cells.Spec) string {
 // allowIfClear allows a system call if all the given bits are clear in an argument.
 func allowIfClear(name string, argument uint, bits uint64) specs.LinuxSyscall {
 	return specs.LinuxSyscall{
-		Names: []string{name}, Action: specs.ActAllow, Args: []specs.LinuxSeccompArg{{Index: argument, Value: bits, Op: specs.OpMaskedEqual}},
+		Names:  []string{name},
+		Action: specs.ActAllow,
+		Args:   []specs.LinuxSeccompArg{{Index: argument, Value: bits, Op: specs.OpMaskedEqual}},
 	}
 }
 

@@ -78,8 +78,9 @@ func forbidBtrfsIoctls(filter *specs.LinuxSeccomp) {
 	const btrfsType = 0x94 << 8
 	allow := func(mask, value uint64) {
 		filter.Syscalls = append(filter.Syscalls, specs.LinuxSyscall{
-			Names: []string{"ioctl"}, Action: specs.ActAllow,
-			Args: []specs.LinuxSeccompArg{{Index: 1, Value: mask, ValueTwo: value, Op: specs.OpMaskedEqual}},
+			Names:  []string{"ioctl"},
+			Action: specs.ActAllow,
+			Args:   []specs.LinuxSeccompArg{{Index: 1, Value: mask, ValueTwo: value, Op: specs.OpMaskedEqual}},
 		})
 	}
 
@@ -141,7 +142,8 @@ func (r *Runtime) supportsIDMap(dir string) bool {
 	defer unix.Close(tree)
 
 	return unix.MountSetattr(tree, "", unix.AT_EMPTY_PATH, &unix.MountAttr{
-		Attr_set: unix.MOUNT_ATTR_IDMAP, Userns_fd: uint64(userns.Fd()),
+		Attr_set:  unix.MOUNT_ATTR_IDMAP,
+		Userns_fd: uint64(userns.Fd()),
 	}) == nil
 }
 

@@ -185,7 +185,10 @@ func (r *Runtime) resolver() remotes.Resolver {
 	base, via := r.cfg.Registry()
 	return docker.NewResolver(docker.ResolverOptions{Hosts: func(string) ([]docker.RegistryHost, error) {
 		return []docker.RegistryHost{{
-			Client: &http.Client{Transport: registryTransport{via}}, Scheme: base.Scheme, Host: base.Host, Path: "/v2",
+			Client:       &http.Client{Transport: registryTransport{via}},
+			Scheme:       base.Scheme,
+			Host:         base.Host,
+			Path:         "/v2",
 			Capabilities: docker.HostCapabilityPull | docker.HostCapabilityResolve,
 		}}, nil
 	}})

@@ -120,7 +120,10 @@ func useHostNetwork(s *specs.Spec) {
 	for i, m := range s.Mounts {
 		if m.Type == "sysfs" { // only the owner of the network may mount it
 			s.Mounts[i] = specs.Mount{
-				Destination: m.Destination, Type: "bind", Source: "/sys", Options: []string{"rbind", "ro", "nosuid", "noexec", "nodev"},
+				Destination: m.Destination,
+				Type:        "bind",
+				Source:      "/sys",
+				Options:     []string{"rbind", "ro", "nosuid", "noexec", "nodev"},
 			}
 		}
 	}
@@ -151,7 +154,9 @@ func ociProcess(s cells.Spec, img *image, u *user.ExecUser) *specs.Process {
 		User:            ociUser(u),
 		NoNewPrivileges: true,
 		Capabilities: &specs.LinuxCapabilities{
-			Bounding: boundingSet(s.ContainerOptions, caps), Permitted: caps, Effective: caps,
+			Bounding:  boundingSet(s.ContainerOptions, caps),
+			Permitted: caps,
+			Effective: caps,
 		},
 		Rlimits:     rlimits(s.ContainerOptions),
 		OOMScoreAdj: &oom,
@@ -233,9 +238,14 @@ func (r *Runtime) baseMounts(s cells.Spec, vols []volume) []specs.Mount {
 	out := []specs.Mount{
 		{Destination: "/proc", Type: "proc", Source: "proc", Options: plain},
 		{Destination: "/dev", Type: "tmpfs", Source: "tmpfs", Options: []string{"nosuid", "strictatime", "mode=755", "size=65536k"}},
-		{Destination: "/dev/pts", Type: "devpts", Source: "devpts", Options: []string{
-			"nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620", "gid=5", maxTerminals,
-		}},
+		{
+			Destination: "/dev/pts",
+			Type:        "devpts",
+			Source:      "devpts",
+			Options: []string{
+				"nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620", "gid=5", maxTerminals,
+			},
+		},
 		{Destination: "/dev/shm", Type: "tmpfs", Source: "shm", Options: append(shm, plain...)},
 		{Destination: "/dev/mqueue", Type: "mqueue", Source: "mqueue", Options: plain},
 		{Destination: "/sys", Type: "sysfs", Source: "sysfs", Options: append([]string{"ro"}, plain...)},
@@ -246,36 +256,46 @@ func (r *Runtime) baseMounts(s cells.Spec, vols []volume) []specs.Mount {
 		at, options, _ := strings.Cut(t, ":")
 		own := strings.FieldsFunc(options, func(r rune) bool { return r == ',' })
 		out = append(out, specs.Mount{
-			Destination: at, Type: "tmpfs", Source: "tmpfs", Options: slices.Concat(plain, r.tmpfsSize(), own), // the last size counts
+			Destination: at,
+			Type:        "tmpfs",
+			Source:      "tmpfs",
+			Options:     slices.Concat(plain, r.tmpfsSize(), own), // the last size counts
 		})
 	}
 
 	for _, program := range []string{helperName, initName} { // at cells.HelperPath and cells.InitPath
 		out = append(out, specs.Mount{
-			Destination: "/dev/" + program, Type: "bind", Source: filepath.Join(r.cfg.Bin, program),
-			Options: []string{"bind", "ro", "nosuid", "nodev"},
+			Destination: "/dev/" + program,
+			Type:        "bind",
+			Source:      filepath.Join(r.cfg.Bin, program),
+			Options:     []string{"bind", "ro", "nosuid", "nodev"},
 		})
 	}
 
 	for _, name := range etcFiles {
 		out = append(out, specs.Mount{
-			Destination: "/etc/" + name, Type: "bind",
-			Source:  filepath.Join(r.containerDir(s.GUID), name),
-			Options: []string{"rbind", "rw", "nosuid", "nodev", "noexec"},
+			Destination: "/etc/" + name,
+			Type:        "bind",
+			Source:      filepath.Join(r.containerDir(s.GUID), name),
+			Options:     []string{"rbind", "rw", "nosuid", "nodev", "noexec"},
 		})
 	}
 
 	if s.Kept != "" {
 		out = append(out, specs.Mount{
-			Destination: "/" + dockerEnv, Type: "bind", Source: filepath.Join(r.containerDir(s.GUID), dockerEnv),
-			Options: []string{"bind", "ro", "nosuid", "nodev", "noexec"},
+			Destination: "/" + dockerEnv,
+			Type:        "bind",
+			Source:      filepath.Join(r.containerDir(s.GUID), dockerEnv),
+			Options:     []string{"bind", "ro", "nosuid", "nodev", "noexec"},
 		})
 	}
 
 	for _, v := range vols {
 		out = append(out, specs.Mount{
-			Destination: v.path, Type: "bind", Source: v.dir,
-			Options: []string{"rbind", "rw", "nodev"},
+			Destination: v.path,
+			Type:        "bind",
+			Source:      v.dir,
+			Options:     []string{"rbind", "rw", "nodev"},
 		})
 	}
 	return out

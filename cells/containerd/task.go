@@ -96,7 +96,10 @@ func (r *Runtime) createTask(ctx context.Context, s cells.Spec, rootfs []mount.M
 
 	log := url.URL{Scheme: "lattice", Path: filepath.Join(r.cfg.LogRoot, s.GUID), RawQuery: query.Encode()}
 	request := &tasksapi.CreateTaskRequest{
-		ContainerID: s.GUID, Rootfs: mount.ToProto(rootfs), Stdout: log.String(), Terminal: s.TTY && s.Attachable,
+		ContainerID: s.GUID,
+		Rootfs:      mount.ToProto(rootfs),
+		Stdout:      log.String(),
+		Terminal:    s.TTY && s.Attachable,
 	}
 	var res *tasksapi.CreateTaskResponse
 	if r.shims == nil {

@@ -75,10 +75,13 @@ func (r *Runtime) holdUserNamespace(users, groups []specs.LinuxIDMapping, owner 
 	}
 
 	proc := fmt.Sprintf("/proc/%d/", cmd.Process.Pid)
-	ns := userNamespace{path: proc + "ns/user", close: func() {
-		hold.Close()
-		_ = cmd.Wait() // the program has already reported the error
-	}}
+	ns := userNamespace{
+		path: proc + "ns/user",
+		close: func() {
+			hold.Close()
+			_ = cmd.Wait() // the program has already reported the error
+		},
+	}
 	defer func() {
 		if err != nil {
 			ns.close()

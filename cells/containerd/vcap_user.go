@@ -32,7 +32,10 @@ func (r *Runtime) addVCAPUser(spec *specs.Spec, s cells.Spec, img *image, u *use
 
 	return safefs.In(r.containerDir(s.GUID), func(dir *safefs.Dir) error {
 		spec.Mounts = append(spec.Mounts, specs.Mount{
-			Destination: "/etc/passwd", Type: "bind", Source: dir.Path("passwd"), Options: []string{"bind", "ro", "nosuid", "nodev", "noexec"},
+			Destination: "/etc/passwd",
+			Type:        "bind",
+			Source:      dir.Path("passwd"),
+			Options:     []string{"bind", "ro", "nosuid", "nodev", "noexec"},
 		})
 		return writeOwned(dir, "passwd", slices.Concat(passwd, entry), 0o644, int(base), int(base))
 	})

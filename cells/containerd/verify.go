@@ -176,7 +176,9 @@ func (r *Runtime) brainHasBlob(ctx context.Context, image string, d digest.Diges
 
 	base, via := r.cfg.Registry()
 	at := url.URL{
-		Scheme: base.Scheme, Host: base.Host, Path: "/v2/" + reference.Path(named) + "/blobs/" + d.String(),
+		Scheme:   base.Scheme,
+		Host:     base.Host,
+		Path:     "/v2/" + reference.Path(named) + "/blobs/" + d.String(),
 		RawQuery: url.Values{"ns": {reference.Domain(named)}}.Encode(),
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodHead, at.String(), nil)

@@ -93,8 +93,11 @@ func parseStat(text string) (p process, ok bool) {
 	}
 
 	return process{
-		name: strings.Join(strings.Fields(text[from+1:to]), " "), parent: int(field(4)), terminal: int(field(7)),
-		cpu: time.Duration(field(14)+field(15)) * tick, started: time.Duration(field(22)) * tick,
+		name:     strings.Join(strings.Fields(text[from+1:to]), " "),
+		parent:   int(field(4)),
+		terminal: int(field(7)),
+		cpu:      time.Duration(field(14)+field(15)) * tick,
+		started:  time.Duration(field(22)) * tick,
 	}, true
 }
 

@@ -38,15 +38,20 @@ type Client struct {
 
 // NewClient returns a Client. brain is the transport for requests to the brain.
 func NewClient(network netstack.Network, brain http.RoundTripper, t PeerTLS, log *slog.Logger) *Client {
-	return &Client{Brain: brain, log: log, requested: map[string]time.Time{}, peers: &http.Transport{
-		DialContext:           network.Dialer(net.Dialer{Timeout: dialTimeout}),
-		TLSClientConfig:       t.config(),
-		TLSHandshakeTimeout:   dialTimeout,
-		ResponseHeaderTimeout: responseTimeout,
-		MaxIdleConnsPerHost:   maxTransfers,
-		IdleConnTimeout:       30 * time.Second,
-		DisableCompression:    true,
-	}}
+	return &Client{
+		Brain:     brain,
+		log:       log,
+		requested: map[string]time.Time{},
+		peers: &http.Transport{
+			DialContext:           network.Dialer(net.Dialer{Timeout: dialTimeout}),
+			TLSClientConfig:       t.config(),
+			TLSHandshakeTimeout:   dialTimeout,
+			ResponseHeaderTimeout: responseTimeout,
+			MaxIdleConnsPerHost:   maxTransfers,
+			IdleConnTimeout:       30 * time.Second,
+			DisableCompression:    true,
+		},
+	}
 }
 
 var layerPath = regexp.MustCompile(`^/v2/.+/blobs/(sha256:[0-9a-f]{64})$`)

@@ -141,8 +141,12 @@ func Open(cfg Config) *Leases {
 	}
 
 	l := &Leases{
-		cfg: cfg, wake: notify.NewSignal(), state: state{map[string]volume{}, map[string]string{}},
-		granted: map[string]grant{}, extended: map[string]time.Duration{}, held: map[string]*holding{},
+		cfg:      cfg,
+		wake:     notify.NewSignal(),
+		state:    state{map[string]volume{}, map[string]string{}},
+		granted:  map[string]grant{},
+		extended: map[string]time.Duration{},
+		held:     map[string]*holding{},
 	}
 	l.opened = l.endOf(cfg.Duration)
 	var s state
@@ -197,8 +201,13 @@ func (l *Leases) SetDesired(desired []app.DesiredVolume) {
 			delete(all, d.ID)
 		default:
 			all[d.ID] = volume{
-				Epoch: d.Epoch, Primary: d.Primary, Witnesses: d.Witnesses, Version: d.WitnessVersion, Fence: d.Fence, InSync: inSync,
-				Armed: mine && len(d.Witnesses) > 0 && (old.Armed || l.unknown),
+				Epoch:     d.Epoch,
+				Primary:   d.Primary,
+				Witnesses: d.Witnesses,
+				Version:   d.WitnessVersion,
+				Fence:     d.Fence,
+				InSync:    inSync,
+				Armed:     mine && len(d.Witnesses) > 0 && (old.Armed || l.unknown),
 			}
 		}
 

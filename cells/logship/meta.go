@@ -77,8 +77,15 @@ func removeIfUnwritten(dir string) bool {
 
 // write replaces the meta file atomically.
 func (m meta) write(dir string) error {
-	data := logcodec.Append(nil, app.LogLine{App: m.App, Index: m.Index, GUID: m.GUID, At: time.Now(),
-		Stream: app.Platform, Source: app.SourceLog, Text: "limit " + strconv.FormatInt(m.limit, 10)})
+	data := logcodec.Append(nil, app.LogLine{
+		App:    m.App,
+		Index:  m.Index,
+		GUID:   m.GUID,
+		At:     time.Now(),
+		Stream: app.Platform,
+		Source: app.SourceLog,
+		Text:   "limit " + strconv.FormatInt(m.limit, 10),
+	})
 	return atomicfile.WriteFileNoSync(filepath.Join(dir, metaName), data)
 }
 

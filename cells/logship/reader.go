@@ -178,8 +178,16 @@ func (r *Reader) parse(dst []app.LogLine, data string) []app.LogLine {
 func (r *Reader) lossNotice(last uint64, at time.Time, why string) app.LogLine {
 	n := last - r.next + 1
 	r.next = last + 1
-	return app.LogLine{App: r.meta.App, Index: r.meta.Index, GUID: r.meta.GUID, Seq: last, At: at,
-		Stream: app.Platform, Source: app.SourceLog, Text: fmt.Sprintf("%d %s", n, why)}
+	return app.LogLine{
+		App:    r.meta.App,
+		Index:  r.meta.Index,
+		GUID:   r.meta.GUID,
+		Seq:    last,
+		At:     at,
+		Stream: app.Platform,
+		Source: app.SourceLog,
+		Text:   fmt.Sprintf("%d %s", n, why),
+	}
 }
 
 // lossReason says why segments were dropped before they were read.

@@ -145,8 +145,13 @@ func truncateAfter(dir string, after uint64, why string) (uint64, error) {
 		return 0, err
 	}
 
-	line := logcodec.Append(nil, app.LogLine{Seq: last, At: segs[len(segs)-1].modTime, Stream: app.Platform,
-		Source: app.SourceLog, Text: fmt.Sprintf("%d lines dropped: %s", last-after, why)})
+	line := logcodec.Append(nil, app.LogLine{
+		Seq:    last,
+		At:     segs[len(segs)-1].modTime,
+		Stream: app.Platform,
+		Source: app.SourceLog,
+		Text:   fmt.Sprintf("%d lines dropped: %s", last-after, why),
+	})
 	stub := segmentPath(dir, after+1)
 	defer diskspace.Keep(stub)()
 

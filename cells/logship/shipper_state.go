@@ -47,8 +47,13 @@ type tail struct {
 }
 
 func newShipperState(s *Shipper, w *dirWatcher) *shipperState {
-	return &shipperState{Shipper: s, watcher: w, logs: map[string]*tail{}, unknownDirs: map[string]bool{},
-		nextPrune: time.Now().Add(pruneInterval)}
+	return &shipperState{
+		Shipper:     s,
+		watcher:     w,
+		logs:        map[string]*tail{},
+		unknownDirs: map[string]bool{},
+		nextPrune:   time.Now().Add(pruneInterval),
+	}
 }
 
 var batches = sync.Pool{New: func() any { return new([]app.LogLine) }}

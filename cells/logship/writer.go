@@ -229,8 +229,13 @@ func (w *Writer) writeDropNotice() error {
 	}
 
 	last := w.seq - w.buffered
-	line := logcodec.Append(nil, app.LogLine{Seq: last, At: time.Now(), Stream: app.Platform, Source: app.SourceLog,
-		Text: fmt.Sprintf("%d lines dropped: the log could not be written: %v", w.dropped, w.dropReason)})
+	line := logcodec.Append(nil, app.LogLine{
+		Seq:    last,
+		At:     time.Now(),
+		Stream: app.Platform,
+		Source: app.SourceLog,
+		Text:   fmt.Sprintf("%d lines dropped: the log could not be written: %v", w.dropped, w.dropReason),
+	})
 	_, err := w.write(last-w.dropped+1, line)
 	if err == nil {
 		w.dropped = 0

@@ -295,7 +295,8 @@ func (t *table) answer(from netip.Addr, q *dns.Msg) (reply *dns.Msg, ours bool) 
 		t.names.order(found, who)
 		for _, a := range found {
 			reply.Answer = append(reply.Answer, &dns.A{
-				Hdr: dns.RR_Header{Name: question.Name, Rrtype: dns.TypeA, Class: dns.ClassINET, Ttl: ttl}, A: a.AsSlice(),
+				Hdr: dns.RR_Header{Name: question.Name, Rrtype: dns.TypeA, Class: dns.ClassINET, Ttl: ttl},
+				A:   a.AsSlice(),
 			})
 		}
 	}

@@ -162,7 +162,10 @@ func (t *tunnel) setPeers() error {
 
 		every := keepalive
 		c := wgtypes.PeerConfig{
-			PublicKey: k, PersistentKeepaliveInterval: &every, ReplaceAllowedIPs: true, AllowedIPs: []net.IPNet{*toIPNet(p.Subnet)},
+			PublicKey:                   k,
+			PersistentKeepaliveInterval: &every,
+			ReplaceAllowedIPs:           true,
+			AllowedIPs:                  []net.IPNet{*toIPNet(p.Subnet)},
 		}
 		if p.Endpoint.IsValid() {
 			c.Endpoint = net.UDPAddrFromAddrPort(p.Endpoint)
@@ -184,7 +187,9 @@ func (t *tunnel) stopKeepalives(peers []wgtypes.Peer) error {
 	var change wgtypes.Config
 	for _, p := range peers {
 		change.Peers = append(change.Peers, wgtypes.PeerConfig{
-			PublicKey: p.PublicKey, UpdateOnly: true, PersistentKeepaliveInterval: new(time.Duration),
+			PublicKey:                   p.PublicKey,
+			UpdateOnly:                  true,
+			PersistentKeepaliveInterval: new(time.Duration),
 		})
 	}
 	return t.wg.ConfigureDevice(t.config.Interface, change)

@@ -207,7 +207,11 @@ func (n *Network) configureInterfaces(in *netlink.Handle, ip netip.Addr) error {
 	}
 
 	neighbor := &netlink.Neigh{
-		LinkIndex: index, Family: unix.AF_INET, State: netlink.NUD_PERMANENT, IP: gateway.AsSlice(), HardwareAddr: macFor(gateway),
+		LinkIndex:    index,
+		Family:       unix.AF_INET,
+		State:        netlink.NUD_PERMANENT,
+		IP:           gateway.AsSlice(),
+		HardwareAddr: macFor(gateway),
 	}
 	if err := in.NeighSet(neighbor); err != nil {
 		return fmt.Errorf("set hardware address of the container's gateway: %w", err)

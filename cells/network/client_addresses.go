@@ -62,8 +62,11 @@ func (n *Network) remoteClientRule() []expr.Any {
 func (n *Network) toRouterRoute() *netlink.Route {
 	id, _ := strconv.ParseUint(n.cfg.Name, 16, 32) // validated
 	return &netlink.Route{
-		LinkIndex: loIndex, Dst: ipNet(netip.IPv4Unspecified(), 0), Type: unix.RTN_LOCAL, Scope: netlink.SCOPE_HOST,
-		Table: int(id>>2 | 1<<30), // far from the numbers that people choose
+		LinkIndex: loIndex,
+		Dst:       ipNet(netip.IPv4Unspecified(), 0),
+		Type:      unix.RTN_LOCAL,
+		Scope:     netlink.SCOPE_HOST,
+		Table:     int(id>>2 | 1<<30), // far from the numbers that people choose
 	}
 }
 

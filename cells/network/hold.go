@@ -162,7 +162,11 @@ func (n *Network) moveHeldLink(l cells.Attachment, from *os.File, pid int) error
 	}
 
 	return n.links.NeighSet(&netlink.Neigh{
-		LinkIndex: link.Attrs().Index, Family: unix.AF_INET, State: netlink.NUD_PERMANENT, IP: l.IP.AsSlice(), HardwareAddr: macFor(l.IP),
+		LinkIndex:    link.Attrs().Index,
+		Family:       unix.AF_INET,
+		State:        netlink.NUD_PERMANENT,
+		IP:           l.IP.AsSlice(),
+		HardwareAddr: macFor(l.IP),
 	})
 }
 
@@ -193,17 +197,24 @@ func addHoldTable(ns *os.File) error {
 	return changeTables(ns, func(c *nftables.Conn) {
 		c.AddTable(holdTable)
 		chain := c.AddChain(&nftables.Chain{
-			Name: "hold", Table: holdTable, Type: nftables.ChainTypeFilter,
-			Hooknum: nftables.ChainHookPrerouting, Priority: nftables.ChainPriorityRaw,
+			Name:     "hold",
+			Table:    holdTable,
+			Type:     nftables.ChainTypeFilter,
+			Hooknum:  nftables.ChainHookPrerouting,
+			Priority: nftables.ChainPriorityRaw,
 		})
-		c.AddRule(&nftables.Rule{Table: holdTable, Chain: chain, Exprs: concatExprs(
-			ifname(expr.MetaKeyIIFNAME, expr.CmpOpEq, "eth0\x00"), protocol(unix.IPPROTO_TCP), []expr.Any{
-				&expr.Payload{DestRegister: reg1, Base: expr.PayloadBaseNetworkHeader, Offset: 8, Len: 1},
-				&expr.Cmp{Op: expr.CmpOpNeq, Register: reg1, Data: []byte{cells.ProbeTTL}},
-				&expr.Payload{DestRegister: reg1, Base: expr.PayloadBaseTransportHeader, Offset: 13, Len: 1},
-				&expr.Bitwise{SourceRegister: reg1, DestRegister: reg1, Len: 1, Mask: []byte{tcpSYN | tcpACK}, Xor: []byte{0}},
-				&expr.Cmp{Op: expr.CmpOpEq, Register: reg1, Data: []byte{tcpSYN}},
-			}, verdict(expr.VerdictDrop, ""))})
+		c.AddRule(&nftables.Rule{
+			Table: holdTable,
+			Chain: chain,
+			Exprs: concatExprs(
+				ifname(expr.MetaKeyIIFNAME, expr.CmpOpEq, "eth0\x00"), protocol(unix.IPPROTO_TCP), []expr.Any{
+					&expr.Payload{DestRegister: reg1, Base: expr.PayloadBaseNetworkHeader, Offset: 8, Len: 1},
+					&expr.Cmp{Op: expr.CmpOpNeq, Register: reg1, Data: []byte{cells.ProbeTTL}},
+					&expr.Payload{DestRegister: reg1, Base: expr.PayloadBaseTransportHeader, Offset: 13, Len: 1},
+					&expr.Bitwise{SourceRegister: reg1, DestRegister: reg1, Len: 1, Mask: []byte{tcpSYN | tcpACK}, Xor: []byte{0}},
+					&expr.Cmp{Op: expr.CmpOpEq, Register: reg1, Data: []byte{tcpSYN}},
+				}, verdict(expr.VerdictDrop, "")),
+		})
 	})
 }
 

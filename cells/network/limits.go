@@ -31,7 +31,11 @@ func tooManyQuestions() []expr.Any {
 	return []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyMARK, Register: reg1},
 		&expr.Dynset{
-			SrcRegKey: reg1, SetName: questionsSet, SetID: setID(questionsSet), Operation: unix.NFT_DYNSET_OP_UPDATE, Exprs: []expr.Any{limit},
+			SrcRegKey: reg1,
+			SetName:   questionsSet,
+			SetID:     setID(questionsSet),
+			Operation: unix.NFT_DYNSET_OP_UPDATE,
+			Exprs:     []expr.Any{limit},
 		},
 	}
 }

@@ -91,17 +91,21 @@ func (n *Network) resolve(ctx context.Context, in cells.NetNS, host string) ([]n
 	}
 
 	next := 0
-	r := net.Resolver{PreferGo: true, StrictErrors: true, Dial: func(ctx context.Context, network, addr string) (c net.Conn, err error) {
-		if len(in.Nameservers) > 0 {
-			addr = netip.AddrPortFrom(in.Nameservers[next%len(in.Nameservers)], 53).String()
-			next++ // the resolver tries the servers in turn
-		}
-		err = n.inNetNS(in.PID, func() (err error) {
-			c, err = dialOnThread(ctx, network, addr)
-			return err
-		})
-		return c, err
-	}}
+	r := net.Resolver{
+		PreferGo:     true,
+		StrictErrors: true,
+		Dial: func(ctx context.Context, network, addr string) (c net.Conn, err error) {
+			if len(in.Nameservers) > 0 {
+				addr = netip.AddrPortFrom(in.Nameservers[next%len(in.Nameservers)], 53).String()
+				next++ // the resolver tries the servers in turn
+			}
+			err = n.inNetNS(in.PID, func() (err error) {
+				c, err = dialOnThread(ctx, network, addr)
+				return err
+			})
+			return c, err
+		},
+	}
 
 	ips, err := r.LookupNetIP(ctx, "ip4", host)
 	if err != nil {

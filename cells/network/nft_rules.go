@@ -131,8 +131,13 @@ func (n *Network) dnatByPort() []expr.Any {
 		&expr.Payload{DestRegister: reg1, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2},
 		&expr.Lookup{SourceRegister: reg1, DestRegister: reg1, IsDestRegSet: true, SetName: portsMap, SetID: setID(portsMap)},
 		&expr.NAT{
-			Type: expr.NATTypeDestNAT, Family: unix.NFPROTO_IPV4,
-			RegAddrMin: reg1, RegAddrMax: reg1, RegProtoMin: reg32Second, RegProtoMax: reg32Second, Specified: true,
+			Type:        expr.NATTypeDestNAT,
+			Family:      unix.NFPROTO_IPV4,
+			RegAddrMin:  reg1,
+			RegAddrMax:  reg1,
+			RegProtoMin: reg32Second,
+			RegProtoMax: reg32Second,
+			Specified:   true,
 		},
 	}
 }

@@ -222,7 +222,10 @@ func portBetween(first, last uint16) []expr.Any {
 	return []expr.Any{
 		&expr.Payload{DestRegister: reg1, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2},
 		&expr.Range{
-			Op: expr.CmpOpEq, Register: reg1, FromData: binaryutil.BigEndian.PutUint16(first), ToData: binaryutil.BigEndian.PutUint16(last),
+			Op:       expr.CmpOpEq,
+			Register: reg1,
+			FromData: binaryutil.BigEndian.PutUint16(first),
+			ToData:   binaryutil.BigEndian.PutUint16(last),
 		},
 	}
 }
@@ -311,7 +314,11 @@ func inPrefix(offset uint32, op expr.CmpOp, p netip.Prefix) []expr.Any {
 	match := []expr.Any{ipAddress(offset, reg1)}
 	if !p.IsSingleIP() {
 		match = append(match, &expr.Bitwise{
-			SourceRegister: reg1, DestRegister: reg1, Len: 4, Mask: ipNet(p.Addr(), p.Bits()).Mask, Xor: make([]byte, 4),
+			SourceRegister: reg1,
+			DestRegister:   reg1,
+			Len:            4,
+			Mask:           ipNet(p.Addr(), p.Bits()).Mask,
+			Xor:            make([]byte, 4),
 		})
 	}
 	return append(match, &expr.Cmp{Op: op, Register: reg1, Data: p.Masked().Addr().AsSlice()})

@@ -31,8 +31,12 @@ func (n *Network) sourcePortRules(private netip.Prefix) [][]expr.Any {
 		return []expr.Any{
 			&expr.Immediate{Register: unix.NFT_REG_2, Data: port(first)}, &expr.Immediate{Register: unix.NFT_REG_3, Data: port(last)},
 			&expr.NAT{
-				Type: expr.NATTypeSourceNAT, Family: unix.NFPROTO_IPV4, Specified: true,
-				RegAddrMin: address, RegProtoMin: unix.NFT_REG_2, RegProtoMax: unix.NFT_REG_3,
+				Type:        expr.NATTypeSourceNAT,
+				Family:      unix.NFPROTO_IPV4,
+				Specified:   true,
+				RegAddrMin:  address,
+				RegProtoMin: unix.NFT_REG_2,
+				RegProtoMax: unix.NFT_REG_3,
 			},
 		}
 	}

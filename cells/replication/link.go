@@ -90,8 +90,13 @@ var errStopped = errors.New("the volume's copies changed in the meantime")
 // startLink starts a link. The caller holds r.mu.
 func (g *group) startLink(ctx context.Context, running *sync.WaitGroup, cell string) *link {
 	l := &link{
-		g: g, r: g.r, cell: cell, stopped: make(chan struct{}), turn: make(chan struct{}, 1),
-		damaged: map[string][]string{}, toRepair: map[string]bool{},
+		g:        g,
+		r:        g.r,
+		cell:     cell,
+		stopped:  make(chan struct{}),
+		turn:     make(chan struct{}, 1),
+		damaged:  map[string][]string{},
+		toRepair: map[string]bool{},
 	}
 	for _, v := range g.volumes { // until the copy answers, assume that it has every snapshot
 		image, _ := g.r.cfg.Volumes.Image(v.ID)

@@ -101,9 +101,14 @@ func New(cfg Config) *Replicator {
 	}
 
 	r := &Replicator{
-		cfg: cfg, process: app.NewGUID(), delivered: deliveries{heads: map[volumeEpoch]map[string]head{}},
-		fullStreams: ratelimit.Slots[string]{PerKey: maxFullStreams}, comparisons: ratelimit.Slots[struct{}]{PerKey: 1},
-		groups: map[string]*group{}, synced: map[string]syncedState{}, copies: map[string]*copyState{},
+		cfg:         cfg,
+		process:     app.NewGUID(),
+		delivered:   deliveries{heads: map[volumeEpoch]map[string]head{}},
+		fullStreams: ratelimit.Slots[string]{PerKey: maxFullStreams},
+		comparisons: ratelimit.Slots[struct{}]{PerKey: 1},
+		groups:      map[string]*group{},
+		synced:      map[string]syncedState{},
+		copies:      map[string]*copyState{},
 	}
 	cfg.Server.Handle("GET "+pingPath, func(http.ResponseWriter, *http.Request, string) {})
 	cfg.Server.Handle("POST "+offerPath, handler(r.answer))

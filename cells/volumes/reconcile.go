@@ -46,8 +46,15 @@ func (v *Volumes) goals() map[string][]goal {
 	for _, d := range v.desired {
 		group := cmp.Or(d.Group, d.ID)
 		groups[group] = append(groups[group], goal{
-			id: d.ID, key: d.VolumeKey, epoch: d.Epoch, base: d.Base, primary: d.Primary == v.Cell, elsewhere: v.isElsewhere(d),
-			image: d.Policy != app.VolumePolicy{}, limitMB: d.Policy.SizeMB, discard: d.Discard,
+			id:        d.ID,
+			key:       d.VolumeKey,
+			epoch:     d.Epoch,
+			base:      d.Base,
+			primary:   d.Primary == v.Cell,
+			elsewhere: v.isElsewhere(d),
+			image:     d.Policy != app.VolumePolicy{},
+			limitMB:   d.Policy.SizeMB,
+			discard:   d.Discard,
 		})
 		delete(unlisted, d.ID)
 	}

@@ -136,11 +136,14 @@ func (v *Volumes) unpack(ctx context.Context, dir string, r io.Reader) error {
 
 	// What is written to an image only takes room on the disk once it's synced, which must be in time for the check of the reserve.
 	var synced int64
-	flushing := &meter{w: io.Discard, progress: func(done int64) {
-		if done-synced > diskspace.Measure(v.dir).Room()/2 {
-			_ = safefs.SyncFS(dir) // Create syncs again, and reports errors
-			synced = done
-		}
-	}}
+	flushing := &meter{
+		w: io.Discard,
+		progress: func(done int64) {
+			if done-synced > diskspace.Measure(v.dir).Room()/2 {
+				_ = safefs.SyncFS(dir) // Create syncs again, and reports errors
+				synced = done
+			}
+		},
+	}
 	return tarball.Extract(v.Disk.Reader(ctx, io.TeeReader(z, flushing), v.dir), dir, tarball.Options{KeepOwners: true, Exact: true})
 }

@@ -73,7 +73,11 @@ func Open(dir, state string) (*Volumes, error) {
 	}
 
 	v := &Volumes{
-		dir: dir, mounts: MountDir(state), holders: map[nfsMount]map[string]bool{}, images: map[string]*image{}, problems: map[string]string{},
+		dir:      dir,
+		mounts:   MountDir(state),
+		holders:  map[nfsMount]map[string]bool{},
+		images:   map[string]*image{},
+		problems: map[string]string{},
 	}
 	v.working.PerKey = 1
 	v.filling.PerKey = 1

@@ -97,7 +97,8 @@ func (a adoptCmd) printResult(do, done, name string, strays []app.Instance, err 
 	case errors.Is(err, app.ErrNotFound) && name == "":
 	case err != nil:
 		return &cmdutil.Failure{
-			Code: cmdutil.ExitCode(err), Err: fmt.Errorf("%s: %w", do, err),
+			Code: cmdutil.ExitCode(err),
+			Err:  fmt.Errorf("%s: %w", do, err),
 			Hint: "'" + a.st.Program + " list --strays' lists the remaining strays",
 		}
 	}

@@ -206,8 +206,11 @@ func (a *applyCmd) confirmRepository(ctx context.Context, c *client.Client, old,
 		return nil
 	}
 
-	return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: errors.New(conflict),
-		Hint: "choose another project with --project, or use --force to continue and remove the apps that the new files don't have"}
+	return &cmdutil.Failure{
+		Code: cmdutil.ExitCommand,
+		Err:  errors.New(conflict),
+		Hint: "choose another project with --project, or use --force to continue and remove the apps that the new files don't have",
+	}
 }
 
 // planNewSource returns the first deploy from another repository, branch or path. The plan is empty if those stay the same, or

@@ -29,8 +29,11 @@ Dokploy's format. Admins add catalogues, and every editor can deploy their templ
 
 	list := cmdutil.ListCommand(st, &cobra.Command{Use: "list", Short: "List the catalogues", Example: st.Program + " catalog list"},
 		cmdutil.List[app.Catalog]{
-			Items: "catalogues", Fetch: (*client.Client).Catalogs, Table: catalogsTable, Name: func(c app.Catalog) string { return c.Name },
-			None: "No catalogues. An admin can add one: " + st.Program + " catalog add NAME URL",
+			Items: "catalogues",
+			Fetch: (*client.Client).Catalogs,
+			Table: catalogsTable,
+			Name:  func(c app.Catalog) string { return c.Name },
+			None:  "No catalogues. An admin can add one: " + st.Program + " catalog add NAME URL",
 		})
 	add := storesCatalog(st, &cobra.Command{
 		Use:   "add NAME SOURCE",

@@ -26,8 +26,9 @@ var configLists = [][2]string{
 func (c *composeCmd) config() *cobra.Command {
 	var o compose.ConfigOptions
 	cmd := &cobra.Command{
-		Use: "config [SERVICE…]", Aliases: []string{"convert"},
-		Short: "Print the project with its files merged and its variables resolved",
+		Use:     "config [SERVICE…]",
+		Aliases: []string{"convert"},
+		Short:   "Print the project with its files merged and its variables resolved",
 		Long: `Check the project, and print it with its files merged and its variables resolved. The output
 contains the values of variables, which may be secret. It needs no cluster, and doesn't say what
 Lattice would refuse; 'compose up --dry-run' does.`,
@@ -158,8 +159,11 @@ func (c *composeCmd) unavailable() (all []*cobra.Command) {
 		"alpha":   "these are Docker's experiments",
 	} {
 		all = append(all, &cobra.Command{
-			Use: name, Short: "Not available in Lattice", Hidden: true, DisableFlagParsing: true,
-			Annotations: map[string]string{knowsDryRun: ""},
+			Use:                name,
+			Short:              "Not available in Lattice",
+			Hidden:             true,
+			DisableFlagParsing: true,
+			Annotations:        map[string]string{knowsDryRun: ""},
 			RunE: func(*cobra.Command, []string) error {
 				return &cmdutil.Failure{Code: cmdutil.ExitFailed, Err: fmt.Errorf("'compose %s' isn't available in Lattice", name), Hint: advice}
 			},

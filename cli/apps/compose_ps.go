@@ -140,10 +140,22 @@ func newContainerRow(in apply.Container, url string, whole bool) containerRow {
 	now := time.Now()
 	created := cmp.Or(in.CreatedAt, in.Since)
 	r := containerRow{
-		Cell: in.Cell, URL: url, ID: shortID(in.ContainerID(), whole), Name: in.Name(), Names: in.Name(), Image: a.ComposeImage(),
-		Project: app.ProjectOf(a.Name), Service: a.ServiceName(), State: in.ContainerState(), Status: in.StatusText(now),
-		ExitCode: in.ExitCode(), CreatedAt: created.Local().Truncate(time.Second).String(), Size: units.HumanSize(float64(in.DiskBytes)),
-		RunningFor: units.HumanDuration(now.Sub(created)) + " ago", Publishers: []publisher{}, labels: containerLabels(in),
+		Cell:       in.Cell,
+		URL:        url,
+		ID:         shortID(in.ContainerID(), whole),
+		Name:       in.Name(),
+		Names:      in.Name(),
+		Image:      a.ComposeImage(),
+		Project:    app.ProjectOf(a.Name),
+		Service:    a.ServiceName(),
+		State:      in.ContainerState(),
+		Status:     in.StatusText(now),
+		ExitCode:   in.ExitCode(),
+		CreatedAt:  created.Local().Truncate(time.Second).String(),
+		Size:       units.HumanSize(float64(in.DiskBytes)),
+		RunningFor: units.HumanDuration(now.Sub(created)) + " ago",
+		Publishers: []publisher{},
+		labels:     containerLabels(in),
 	}
 
 	command := []rune(cmp.Or(in.Command, strings.Join(slices.Concat(a.Command, a.Args), " ")))
@@ -333,9 +345,17 @@ func (c *composeCmd) volumes() *cobra.Command {
 		var rows []volumeRow
 		for _, v := range volumes {
 			rows = append(rows, volumeRow{
-				Availability: "N/A", Cell: v.Cell, Driver: "local", Group: "N/A", Links: strconv.Itoa(len(v.Apps)), Mountpoint: v.Dir,
-				Labels: "com.docker.compose.project=" + p.Name + ",com.docker.compose.volume=" + v.Name,
-				Name:   v.ComposeName, Scope: "local", Size: units.HumanSize(float64(v.Bytes)), Status: "N/A",
+				Availability: "N/A",
+				Cell:         v.Cell,
+				Driver:       "local",
+				Group:        "N/A",
+				Links:        strconv.Itoa(len(v.Apps)),
+				Mountpoint:   v.Dir,
+				Labels:       "com.docker.compose.project=" + p.Name + ",com.docker.compose.volume=" + v.Name,
+				Name:         v.ComposeName,
+				Scope:        "local",
+				Size:         units.HumanSize(float64(v.Bytes)),
+				Status:       "N/A",
 			})
 		}
 

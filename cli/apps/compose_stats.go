@@ -39,9 +39,15 @@ func newStatsRow(in apply.Container, cellMB int, whole bool) statsRow {
 	}
 
 	return statsRow{
-		Container: in.ContainerID(), ID: shortID(in.ContainerID(), whole), Name: in.Name(), CPUPerc: fmt.Sprintf("%.2f%%", in.CPUPercent),
-		MemUsage: units.BytesSize(float64(in.MemoryBytes)) + " / " + units.BytesSize(limit), MemPerc: fmt.Sprintf("%.2f%%", percent),
-		BlockIO: unmeasured, NetIO: unmeasured, PIDs: unmeasured,
+		Container: in.ContainerID(),
+		ID:        shortID(in.ContainerID(), whole),
+		Name:      in.Name(),
+		CPUPerc:   fmt.Sprintf("%.2f%%", in.CPUPercent),
+		MemUsage:  units.BytesSize(float64(in.MemoryBytes)) + " / " + units.BytesSize(limit),
+		MemPerc:   fmt.Sprintf("%.2f%%", percent),
+		BlockIO:   unmeasured,
+		NetIO:     unmeasured,
+		PIDs:      unmeasured,
 	}
 }
 

@@ -79,7 +79,8 @@ func newConnections(st *cmdutil.Streams) *cobra.Command {
 		Long:    `List the apps that can reach apps in other projects, either because of 'app connect' or because they share a network.`,
 		Example: st.Program + " app connections",
 	}, cmdutil.List[connection]{
-		Items: "connections", Table: connectionsTable,
+		Items: "connections",
+		Table: connectionsTable,
 		Fetch: func(c *client.Client, ctx context.Context) ([]connection, error) {
 			apps, err := c.Apps(ctx)
 			return connectionsOf(apps), err

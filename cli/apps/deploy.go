@@ -125,7 +125,8 @@ func (d *deployCmd) warnOfStopped(ctx context.Context, release app.Deploy) {
 func (d *deployCmd) open(dir string) (*apply.WorkTree, error) {
 	if info, err := os.Stat(dir); err != nil || !info.IsDir() {
 		return nil, &cmdutil.Failure{
-			Code: cmdutil.ExitFile, Err: fmt.Errorf("there is no directory %s", dir),
+			Code: cmdutil.ExitFile,
+			Err:  fmt.Errorf("there is no directory %s", dir),
 			Hint: fmt.Sprintf("'%[1]s deploy --name NAME' deploys this directory under a name, '%[1]s create APP IMAGE' runs an image, "+
 				"and '%[1]s apply -f FILE' deploys a file", d.st.Program),
 		}
@@ -134,7 +135,8 @@ func (d *deployCmd) open(dir string) (*apply.WorkTree, error) {
 	tree, err := apply.OpenWorkTree(dir, writtenDirectories)
 	if err == nil && !tree.HasSource() {
 		err = &cmdutil.Failure{
-			Code: cmdutil.ExitFile, Err: fmt.Errorf("there is nothing to deploy in %s", tree.Dir),
+			Code: cmdutil.ExitFile,
+			Err:  fmt.Errorf("there is nothing to deploy in %s", tree.Dir),
 			Hint: "add a compose.yaml, a lattice.yaml or a Dockerfile, or a file that buildpacks know, such as package.json",
 		}
 	}
@@ -176,7 +178,8 @@ func (d *deployCmd) chooseTarget(ctx context.Context, tree *apply.WorkTree, comp
 	isAmbiguous := chosen == "" && !strings.Contains(d.name, ".") && project != "" && project != name
 	if current := d.st.CurrentProject(); isAmbiguous && current != "" && current != project {
 		return "", &cmdutil.Failure{
-			Code: cmdutil.ExitSyntax, Err: fmt.Errorf("this directory was deployed to the project %s, but your project is now %s", project, current),
+			Code: cmdutil.ExitSyntax,
+			Err:  fmt.Errorf("this directory was deployed to the project %s, but your project is now %s", project, current),
 			Hint: fmt.Sprintf("add --project %s or --project %s", project, current),
 		}
 	}
@@ -233,7 +236,8 @@ func (d *deployCmd) confirmName(ctx context.Context, dir, name, project string) 
 		return nil
 	}
 	return &cmdutil.Failure{
-		Code: cmdutil.ExitCommand, Err: errors.New(problem),
+		Code: cmdutil.ExitCommand,
+		Err:  errors.New(problem),
 		Hint: fmt.Sprintf("run '%s deploy --name %s' to go ahead, or choose another name", d.st.Program, name),
 	}
 }

@@ -34,7 +34,8 @@ func domainArgs(cmd *cobra.Command, got []string) error {
 		return cmdutil.RangeArgs(2, 2, "APP and HOST")(cmd, got)
 	}
 	return &cmdutil.Failure{
-		Code: cmdutil.ExitSyntax, Err: fmt.Errorf("domain %s needs APP and HOST", cmd.Name()),
+		Code: cmdutil.ExitSyntax,
+		Err:  fmt.Errorf("domain %s needs APP and HOST", cmd.Name()),
 		Hint: fmt.Sprintf("name the app, as in '%s APP %s'; for name resolution inside containers, see '%s internal --help'",
 			cmd.CommandPath(), got[0], cmd.Parent().CommandPath()),
 	}

@@ -21,9 +21,12 @@ import (
 
 func newEnv(st *cmdutil.Streams) *cobra.Command {
 	list := cmdutil.List[app.Variable]{
-		Items: "variables", Fetch: (*client.Client).Variables, Table: variablesTable,
-		Name: func(v app.Variable) string { return v.Name }, App: func(v app.Variable) string { return app.JoinName("env", v.Project) },
-		None: "No variables. Add one: " + st.Program + " env set NAME=VALUE",
+		Items: "variables",
+		Fetch: (*client.Client).Variables,
+		Table: variablesTable,
+		Name:  func(v app.Variable) string { return v.Name },
+		App:   func(v app.Variable) string { return app.JoinName("env", v.Project) },
+		None:  "No variables. Add one: " + st.Program + " env set NAME=VALUE",
 	}
 
 	cmd := &cobra.Command{

@@ -27,8 +27,11 @@ and has no outgoing connections until you allow some. 'fork PARENT FORK' is shor
 
 	list := cmdutil.ListCommand(st, &cobra.Command{Use: "list", Short: "List the forks", Example: st.Program + " fork list"},
 		cmdutil.List[app.ForkStatus]{
-			Items: "forks", Fetch: (*client.Client).Forks, Table: forksTable, Name: func(f app.ForkStatus) string { return f.Name },
-			None: "No forks. Create one: " + st.Program + " fork add PARENT FORK",
+			Items: "forks",
+			Fetch: (*client.Client).Forks,
+			Table: forksTable,
+			Name:  func(f app.ForkStatus) string { return f.Name },
+			None:  "No forks. Create one: " + st.Program + " fork add PARENT FORK",
 		})
 	cmd.AddCommand(newForkAdd(st), list, newForkShow(st), newForkUpdate(st), newForkRefresh(st), newForkRemove(st), newForkSettings(st))
 	cmd.AddCommand(newPreview(st))

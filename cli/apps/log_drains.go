@@ -15,9 +15,12 @@ import (
 
 func newLogDrain(st *cmdutil.Streams) *cobra.Command {
 	list := cmdutil.List[app.LogDrainStatus]{
-		Items: "log drains", Fetch: (*client.Client).LogDrains, Table: logDrainsTable,
-		Name: func(d app.LogDrainStatus) string { return d.Name }, App: func(d app.LogDrainStatus) string { return d.Name },
-		None: "No log drains. Add one: " + st.Program + " log-drain add DRAIN URL",
+		Items: "log drains",
+		Fetch: (*client.Client).LogDrains,
+		Table: logDrainsTable,
+		Name:  func(d app.LogDrainStatus) string { return d.Name },
+		App:   func(d app.LogDrainStatus) string { return d.Name },
+		None:  "No log drains. Add one: " + st.Program + " log-drain add DRAIN URL",
 	}
 
 	cmd := &cobra.Command{
@@ -33,13 +36,17 @@ unreachable, lines are queued on the brain's disk.`,
 
 	cmd.AddCommand(newLogDrainAdd(st),
 		&cobra.Command{
-			Use: "remove DRAIN…", Short: "Remove log drains", Example: st.Program + " log-drain remove central",
-			Args: cmdutil.RangeArgs(1, -1, "at least one DRAIN"),
-			RunE: cmdutil.RemoveEach(st, "log drains", (*client.Client).RemoveLogDrain, "%s removed."),
+			Use:     "remove DRAIN…",
+			Short:   "Remove log drains",
+			Example: st.Program + " log-drain remove central",
+			Args:    cmdutil.RangeArgs(1, -1, "at least one DRAIN"),
+			RunE:    cmdutil.RemoveEach(st, "log drains", (*client.Client).RemoveLogDrain, "%s removed."),
 		},
 		cmdutil.ListCommand(st,
 			&cobra.Command{
-				Use: "list", Short: "List log drains and their backlog", Example: st.Program + " log-drain list",
+				Use:     "list",
+				Short:   "List log drains and their backlog",
+				Example: st.Program + " log-drain list",
 			}, list))
 	return cmd
 }

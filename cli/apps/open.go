@@ -109,18 +109,22 @@ func onlyWebApp(st *cmdutil.Streams, candidates []app.Status, args []string) (ap
 		return web[0], nil
 	case len(web) > 1:
 		return app.Status{}, &cmdutil.Failure{
-			Code: cmdutil.ExitSyntax, Err: errors.New("several apps have a URL: " + strings.Join(names, ", ")),
+			Code: cmdutil.ExitSyntax,
+			Err:  errors.New("several apps have a URL: " + strings.Join(names, ", ")),
 			Hint: "name one, as in '" + st.Program + " open " + names[0] + "'",
 		}
 	case len(candidates) == 0 && len(args) > 0:
 		return app.Status{}, fmt.Errorf("app %q %w", args[0], app.ErrNotFound)
 	case len(candidates) == 0:
 		return app.Status{}, &cmdutil.Failure{
-			Code: cmdutil.ExitCommand, Err: errors.New("there are no apps"), Hint: "'" + st.Program + " deploy' deploys this directory",
+			Code: cmdutil.ExitCommand,
+			Err:  errors.New("there are no apps"),
+			Hint: "'" + st.Program + " deploy' deploys this directory",
 		}
 	}
 	return app.Status{}, &cmdutil.Failure{
-		Code: cmdutil.ExitCommand, Err: fmt.Errorf("%s has no URL", candidates[0].App.Name),
+		Code: cmdutil.ExitCommand,
+		Err:  fmt.Errorf("%s has no URL", candidates[0].App.Name),
 		Hint: "'" + st.Program + " domain add " + candidates[0].App.Name + " HOST' gives it one",
 	}
 }

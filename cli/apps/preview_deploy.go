@@ -75,7 +75,9 @@ its last deploy, and BRANCH needn't match a pattern.`,
 // deploy deploys tree, or only the images if that is nil.
 func (d *previewDeployCmd) deploy(ctx context.Context, project string, tree *apply.WorkTree) error {
 	p, err := d.brain.ProvidePreview(ctx, project, app.PreviewRequest{
-		Branch: d.request.Branch, TTL: app.Duration(d.ttl), NeedsApps: tree == nil,
+		Branch:    d.request.Branch,
+		TTL:       app.Duration(d.ttl),
+		NeedsApps: tree == nil,
 	})
 	if err != nil {
 		return err

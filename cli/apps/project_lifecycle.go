@@ -34,7 +34,8 @@ func onProject(st *cmdutil.Streams, cmd *cobra.Command, do projectAction) *cobra
 		}
 		if p.IsEmpty() {
 			return &cmdutil.Failure{
-				Code: cmdutil.ExitCommand, Err: fmt.Errorf("the project %s has no apps, tasks, schedules or volumes", p.Name),
+				Code: cmdutil.ExitCommand,
+				Err:  fmt.Errorf("the project %s has no apps, tasks, schedules or volumes", p.Name),
 				Hint: "'" + st.Program + " projects' lists the projects",
 			}
 		}
@@ -112,7 +113,8 @@ Variables, secrets, backups and users' rights always stay, so that the project c
 		forks, _ := e.Brain.Forks(ctx) // only for advice
 		if slices.ContainsFunc(forks, func(f app.ForkStatus) bool { return f.Name == p.Name }) {
 			return &cmdutil.Failure{
-				Code: cmdutil.ExitCommand, Err: errors.New(p.Name + " is a fork"),
+				Code: cmdutil.ExitCommand,
+				Err:  errors.New(p.Name + " is a fork"),
 				Hint: fmt.Sprintf("'%s fork remove %s' removes it with its data", st.Program, p.Name),
 			}
 		}
@@ -120,7 +122,9 @@ Variables, secrets, backups and users' rights always stay, so that the project c
 		what := describeRemoval(p, *volumes)
 		if what == "" {
 			return &cmdutil.Failure{
-				Code: cmdutil.ExitCommand, Err: errors.New("the project " + p.Name + " only has volumes"), Hint: "add --volumes to delete them",
+				Code: cmdutil.ExitCommand,
+				Err:  errors.New("the project " + p.Name + " only has volumes"),
+				Hint: "add --volumes to delete them",
 			}
 		}
 		if !*yes {

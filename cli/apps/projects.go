@@ -64,9 +64,11 @@ Use --project to choose where names are looked up, and 'project use' to make tha
 func newProjectList(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: "List projects and their apps", Example: st.Program + " projects"}
 	return cmdutil.ListCommand(st, cmd, cmdutil.List[project]{
-		Items: "projects", Fetch: listProjects, Table: projectsTable,
-		Name: func(p project) string { return p.Name },
-		None: "No apps.",
+		Items: "projects",
+		Fetch: listProjects,
+		Table: projectsTable,
+		Name:  func(p project) string { return p.Name },
+		None:  "No apps.",
 	})
 }
 
@@ -84,8 +86,17 @@ func listProjects(c *client.Client, ctx context.Context) ([]project, error) {
 	var all []project
 	for _, p := range settings {
 		all = append(all, project{
-			Name: p.Name, Apps: []string{}, Allowed: p.Allowed, Domains: p.Domains, Repositories: p.Repositories, Follow: p.Follow,
-			SleepAfter: p.SleepAfter, SleepMode: p.SleepMode, Quota: p.Quota, Usage: p.Usage, Networks: p.Networks,
+			Name:         p.Name,
+			Apps:         []string{},
+			Allowed:      p.Allowed,
+			Domains:      p.Domains,
+			Repositories: p.Repositories,
+			Follow:       p.Follow,
+			SleepAfter:   p.SleepAfter,
+			SleepMode:    p.SleepMode,
+			Quota:        p.Quota,
+			Usage:        p.Usage,
+			Networks:     p.Networks,
 		})
 		if p.Fork != nil {
 			all[len(all)-1].ForkOf = p.Fork.Parent

@@ -75,8 +75,11 @@ the project's own instances, but it stops forks that no longer fit.`,
 		if len(args) > 0 {
 			all = slices.DeleteFunc(all, func(q projectQuota) bool { return q.Name != args[0] })
 			if len(all) == 0 && !changes {
-				return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: fmt.Errorf("project %q %w", args[0], app.ErrNotFound),
-					Hint: "'" + st.Program + " projects' lists the projects"}
+				return &cmdutil.Failure{
+					Code: cmdutil.ExitCommand,
+					Err:  fmt.Errorf("project %q %w", args[0], app.ErrNotFound),
+					Hint: "'" + st.Program + " projects' lists the projects",
+				}
 			}
 		}
 

@@ -32,7 +32,8 @@ address of the remote. To deploy each new commit of a branch, use '` + st.Progra
 	}
 
 	cmd.AddCommand(newReleaseList(st), newReleasesShow(st), &cobra.Command{
-		Use: "cancel RELEASE", Short: "Cancel a release, and undo what it has changed",
+		Use:     "cancel RELEASE",
+		Short:   "Cancel a release, and undo what it has changed",
 		Example: st.Program + " release cancel --project shop 12",
 		Args:    cmdutil.RangeArgs(1, 1, "RELEASE"),
 		RunE: cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {

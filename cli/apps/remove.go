@@ -89,7 +89,8 @@ func confirmPatterns(ctx context.Context, st *cmdutil.Streams, b *client.Client,
 	}
 	if !st.CanPrompt() {
 		return nil, &cmdutil.Failure{
-			Code: cmdutil.ExitSyntax, Err: fmt.Errorf("this would remove %s: %s", human.Count(len(found), "app"), strings.Join(found, ", ")),
+			Code: cmdutil.ExitSyntax,
+			Err:  fmt.Errorf("this would remove %s: %s", human.Count(len(found), "app"), strings.Join(found, ", ")),
 			Hint: "confirm it with --yes or --force",
 		}
 	}

@@ -19,10 +19,12 @@ import (
 
 func newRepository(st *cmdutil.Streams) *cobra.Command {
 	list := cmdutil.List[app.RepositoryStatus]{
-		Items: "repositories", Fetch: (*client.Client).Repositories, Table: repositoriesTable,
-		Name: func(r app.RepositoryStatus) string { return r.Project },
-		App:  func(r app.RepositoryStatus) string { return app.JoinName("", r.Project) },
-		None: "No repositories. Add one: " + st.Program + " apply --git URL",
+		Items: "repositories",
+		Fetch: (*client.Client).Repositories,
+		Table: repositoriesTable,
+		Name:  func(r app.RepositoryStatus) string { return r.Project },
+		App:   func(r app.RepositoryStatus) string { return app.JoinName("", r.Project) },
+		None:  "No repositories. Add one: " + st.Program + " apply --git URL",
 	}
 
 	cmd := &cobra.Command{
@@ -37,11 +39,14 @@ only one that has a repository.`,
 
 	cmd.AddCommand(
 		cmdutil.ListCommand(st, &cobra.Command{
-			Use: "list", Short: "List repositories and their last commits", Example: st.Program + " repository list",
+			Use:     "list",
+			Short:   "List repositories and their last commits",
+			Example: st.Program + " repository list",
 		}, list),
 		newRepositoryStatus(st), newRepositorySync(st), newRepositoryWebhook(st),
 		ofRepository(st, &cobra.Command{
-			Use: "remove [PROJECT]", Short: "Stop following a repository, and leave the apps as they are",
+			Use:   "remove [PROJECT]",
+			Short: "Stop following a repository, and leave the apps as they are",
 		}, func(ctx context.Context, c *client.Client, project string) error {
 			err := c.RemoveRepository(ctx, project)
 			if err == nil {
@@ -144,7 +149,8 @@ func newRepositoryStatus(st *cmdutil.Streams) *cobra.Command {
 
 func newRepositoryWebhook(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "webhook [PROJECT]", Short: "Show the URL and the secret for a repository's webhook",
+		Use:   "webhook [PROJECT]",
+		Short: "Show the URL and the secret for a repository's webhook",
 		Long: `Show the URL and the secret for a repository's webhook. Add them in the settings of the repository
 in GitHub, GitLab or Gitea, for push events, and new commits are deployed at once.
 
@@ -222,8 +228,11 @@ func syncRepository(ctx context.Context, st *cmdutil.Streams, c *client.Client, 
 	case r.Problem != "":
 		return cmdutil.Fail(cmdutil.ExitCommand, errors.New(r.Problem))
 	case r.Error != "":
-		return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: fmt.Errorf("the commit %s failed: %s", app.ShortCommit(r.Commit), r.Error),
-			Hint: fmt.Sprintf("push a fix, or try this commit again with '%s repository sync %s --force'", st.Program, project)}
+		return &cmdutil.Failure{
+			Code: cmdutil.ExitCommand,
+			Err:  fmt.Errorf("the commit %s failed: %s", app.ShortCommit(r.Commit), r.Error),
+			Hint: fmt.Sprintf("push a fix, or try this commit again with '%s repository sync %s --force'", st.Program, project),
+		}
 	case out == cmdutil.AsTable:
 		st.Success(project, "The project %s is at the commit %s.", project, app.ShortCommit(r.Commit))
 	}

@@ -19,9 +19,12 @@ import (
 
 func newSecret(st *cmdutil.Streams) *cobra.Command {
 	list := cmdutil.List[app.Secret]{
-		Items: "secrets", Fetch: (*client.Client).Secrets, Table: secretsTable,
-		Name: func(s app.Secret) string { return s.Name }, App: func(s app.Secret) string { return s.Name },
-		None: "No secrets. Add one: " + st.Program + " secret set SECRET < FILE",
+		Items: "secrets",
+		Fetch: (*client.Client).Secrets,
+		Table: secretsTable,
+		Name:  func(s app.Secret) string { return s.Name },
+		App:   func(s app.Secret) string { return s.Name },
+		None:  "No secrets. Add one: " + st.Program + " secret set SECRET < FILE",
 	}
 
 	cmd := &cobra.Command{
@@ -92,7 +95,9 @@ const secretAdvice = "run 'ltc secret set NAME < FILE', and mount it as a file w
 func secretSetArgs(cmd *cobra.Command, got []string) error {
 	if len(got) > 1 || (len(got) == 1 && strings.Contains(got[0], "=")) {
 		return &cmdutil.Failure{
-			Code: cmdutil.ExitSyntax, Err: errors.New("a secret's content comes from standard input, not from the command line"), Hint: secretAdvice,
+			Code: cmdutil.ExitSyntax,
+			Err:  errors.New("a secret's content comes from standard input, not from the command line"),
+			Hint: secretAdvice,
 		}
 	}
 	return cmdutil.RangeArgs(1, 1, "SECRET")(cmd, got)

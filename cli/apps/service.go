@@ -21,8 +21,12 @@ import (
 func newService(st *cmdutil.Streams) *cobra.Command {
 	name := func(s app.Service) string { return s.Name }
 	list := cmdutil.List[app.Service]{
-		Items: "services", Fetch: (*client.Client).Services, Table: servicesTable, Name: name, App: name,
-		None: "No services. Add one: " + st.Program + " service create db postgres",
+		Items: "services",
+		Fetch: (*client.Client).Services,
+		Table: servicesTable,
+		Name:  name,
+		App:   name,
+		None:  "No services. Add one: " + st.Program + " service create db postgres",
 	}
 	cmd := &cobra.Command{
 		Use:   "service",
@@ -157,8 +161,12 @@ app in the project, and the credentials include a host name that stays the same 
 			return err
 		}
 		if _, err = c.Service(cmd.Context(), s.Name); err == nil {
-			return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: fmt.Errorf("service %s already exists", s.Name), Hint: "'" +
-				st.Program + " service update " + s.Name + "' changes it"}
+			return &cmdutil.Failure{
+				Code: cmdutil.ExitCommand,
+				Err:  fmt.Errorf("service %s already exists", s.Name),
+				Hint: "'" +
+					st.Program + " service update " + s.Name + "' changes it",
+			}
 		}
 		if errors.Is(err, app.ErrNotFound) {
 			_, err = c.SetService(cmd.Context(), s.Name, s.ServiceSpec)

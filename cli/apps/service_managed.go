@@ -94,7 +94,9 @@ func newServiceTemplates(st *cmdutil.Streams) *cobra.Command {
 		Example: st.Program + " service templates",
 	}
 	return cmdutil.ListCommand(st, cmd, cmdutil.List[app.ServiceTemplate]{
-		Items: "templates", Fetch: (*client.Client).ServiceTemplates, Name: func(t app.ServiceTemplate) string { return t.Name },
+		Items: "templates",
+		Fetch: (*client.Client).ServiceTemplates,
+		Name:  func(t app.ServiceTemplate) string { return t.Name },
 		Table: func(all []app.ServiceTemplate) *cmdutil.Table {
 			var t cmdutil.Table
 			t.Header("Template", "Image", "Description")

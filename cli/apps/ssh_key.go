@@ -62,7 +62,9 @@ func newSSHKeyAdd(st *cmdutil.Streams) *cobra.Command {
 		k, err := c.AddSSHKey(cmd.Context(), api.SSHKeyRequest{Name: name, Key: text})
 		if err != nil {
 			return &cmdutil.Failure{
-				Code: cmdutil.ExitCode(err), Err: fmt.Errorf("add the key: %w", err), Hint: "'" + st.Program + " ssh-key list' lists the keys",
+				Code: cmdutil.ExitCode(err),
+				Err:  fmt.Errorf("add the key: %w", err),
+				Hint: "'" + st.Program + " ssh-key list' lists the keys",
 			}
 		}
 		if *out != cmdutil.AsTable {
@@ -100,9 +102,11 @@ func newSSHKeyList(st *cmdutil.Streams) *cobra.Command {
 		Short:   "List public keys",
 		Example: st.Program + " ssh-key list",
 	}, cmdutil.List[api.SSHKey]{
-		Items: "keys", Fetch: (*client.Client).SSHKeys, Table: sshKeyTable,
-		Name: func(k api.SSHKey) string { return k.Name },
-		None: "No keys. Add one: " + st.Program + " ssh-key add FILE",
+		Items: "keys",
+		Fetch: (*client.Client).SSHKeys,
+		Table: sshKeyTable,
+		Name:  func(k api.SSHKey) string { return k.Name },
+		None:  "No keys. Add one: " + st.Program + " ssh-key add FILE",
 	})
 }
 

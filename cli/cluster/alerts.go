@@ -84,8 +84,11 @@ failed; a copy is behind; there was a failover or a rollback. 'ltc alerts' lists
 	cmd.AddCommand(newAlerts(st), newReceiver(st), newAlertHeartbeat(st), newAlertTest(st), newAlertSilence(st), newAlertUnsilence(st),
 		cmdutil.ListCommand(st, &cobra.Command{Use: "silences", Short: "List the silences", Example: st.Program + " alert silences"},
 			cmdutil.List[app.Silence]{
-				Items: "silences", Fetch: (*client.Client).Silences, Table: silencesTable,
-				Name: func(s app.Silence) string { return s.ID }, None: "No silences.",
+				Items: "silences",
+				Fetch: (*client.Client).Silences,
+				Table: silencesTable,
+				Name:  func(s app.Silence) string { return s.ID },
+				None:  "No silences.",
 			}))
 	return cmd
 }
@@ -99,14 +102,21 @@ func newReceiver(st *cmdutil.Streams) *cobra.Command {
 
 	cmd.AddCommand(newAlertAdd(st),
 		cmdutil.ListCommand(st, &cobra.Command{
-			Use: "list", Short: "List the receivers of alerts", Example: st.Program + " alert receiver list",
+			Use:     "list",
+			Short:   "List the receivers of alerts",
+			Example: st.Program + " alert receiver list",
 		}, cmdutil.List[app.AlertReceiver]{
-			Items: "receivers", Fetch: (*client.Client).AlertReceivers, Table: receiversTable,
-			Name: func(r app.AlertReceiver) string { return r.Name }, None: "No receivers. Add one: " + st.Program + " alert receiver add URL",
+			Items: "receivers",
+			Fetch: (*client.Client).AlertReceivers,
+			Table: receiversTable,
+			Name:  func(r app.AlertReceiver) string { return r.Name },
+			None:  "No receivers. Add one: " + st.Program + " alert receiver add URL",
 		}),
 		&cobra.Command{
-			Use: "remove RECEIVER…", Short: "Remove receivers", Example: st.Program + " alert receiver remove ntfy",
-			Args: cmdutil.RangeArgs(1, -1, "at least one RECEIVER"),
+			Use:     "remove RECEIVER…",
+			Short:   "Remove receivers",
+			Example: st.Program + " alert receiver remove ntfy",
+			Args:    cmdutil.RangeArgs(1, -1, "at least one RECEIVER"),
 			RunE: cmdutil.RemoveEach(st, "receivers", func(c *client.Client, ctx context.Context, name string) error {
 				return withReceiver(ctx, st, name, c.RemoveAlertReceiver)
 			}, "%s removed."),
@@ -262,8 +272,11 @@ func newAlertTest(st *cmdutil.Streams) *cobra.Command {
 				test = func(name string) error { return c.TestAlertReceiver(ctx, name) }
 			}
 			if len(names) == 0 {
-				return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: errors.New("there are no receivers"),
-					Hint: "add one: " + st.Program + " alert receiver add URL"}
+				return &cmdutil.Failure{
+					Code: cmdutil.ExitCommand,
+					Err:  errors.New("there are no receivers"),
+					Hint: "add one: " + st.Program + " alert receiver add URL",
+				}
 			}
 
 			var errs []error
@@ -351,8 +364,11 @@ func newAlertUnsilence(st *cmdutil.Streams) *cobra.Command {
 				return s.ID != match && (s.Match != match || (st.Project != "" && s.Project != st.Project))
 			})
 			if len(all) == 0 {
-				return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: errors.New("there is no such silence"),
-					Hint: "'" + st.Program + " alert silences' lists the silences"}
+				return &cmdutil.Failure{
+					Code: cmdutil.ExitCommand,
+					Err:  errors.New("there is no such silence"),
+					Hint: "'" + st.Program + " alert silences' lists the silences",
+				}
 			}
 
 			for _, s := range all {

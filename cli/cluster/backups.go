@@ -177,18 +177,24 @@ func appWithData(ctx context.Context, c *client.Client, name string) (app.App, b
 
 func newVolumesBackups(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "backups", Short: "List volume backups",
+		Use:     "backups",
+		Short:   "List volume backups",
 		Long:    "List the backups of volumes, mounted directories and the cluster's state, newest first.",
 		Example: st.Program + " volume backups\n" + st.Program + " volume backups remove db.data.0.20261224t033000000z",
 	}
-	remove := &cobra.Command{Use: "remove BACKUP…", Short: "Delete volume backups",
+	remove := &cobra.Command{
+		Use:     "remove BACKUP…",
+		Short:   "Delete volume backups",
 		Args:    cmdutil.RangeArgs(1, -1, "at least one BACKUP"),
-		Example: st.Program + " volume backups remove db.data.0.20261224t033000000z"}
+		Example: st.Program + " volume backups remove db.data.0.20261224t033000000z",
+	}
 	remove.RunE = cmdutil.RemoveEach(st, "backups", (*client.Client).RemoveVolumeBackup, "%s deleted.")
 	cmd.AddCommand(remove, newBackupsPassphrase(st), newBackupsLocation(st), newBackupsStatus(st), newBackupsCheck(st), newBackupsDrill(st))
 
 	return cmdutil.ListCommand(st, cmd, cmdutil.List[app.VolumeBackup]{
-		Items: "backups", Fetch: (*client.Client).VolumeBackups, Name: func(b app.VolumeBackup) string { return b.Name },
+		Items: "backups",
+		Fetch: (*client.Client).VolumeBackups,
+		Name:  func(b app.VolumeBackup) string { return b.Name },
 		App: func(b app.VolumeBackup) string {
 			if b.State {
 				return "cluster" // listed with the default project
@@ -229,7 +235,9 @@ func newBackupsPassphrase(st *cmdutil.Streams) *cobra.Command {
 	var from, to string
 	var change bool
 	cmd := &cobra.Command{
-		Use: "passphrase", Short: "Set or change the passphrase of backups", Args: cmdutil.RangeArgs(0, 0, ""),
+		Use:   "passphrase",
+		Short: "Set or change the passphrase of backups",
+		Args:  cmdutil.RangeArgs(0, 0, ""),
 		Long: `Set the passphrase that encrypts all backups. Without it nobody can restore them, and Lattice never
 shows it again, so keep it somewhere that outlasts the cluster, such as a password manager.
 
@@ -255,8 +263,11 @@ You don't need to know the old one. Keep both until the command has succeeded.`,
 			return fmt.Errorf("set the passphrase: %w", err)
 		}
 		if status.Passphrase && from == "" && !change {
-			return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: errors.New("backups already have a passphrase"),
-				Hint: "--passphrase-file FILE tests yours against the backups, and --change replaces it"}
+			return &cmdutil.Failure{
+				Code: cmdutil.ExitCommand,
+				Err:  errors.New("backups already have a passphrase"),
+				Hint: "--passphrase-file FILE tests yours against the backups, and --change replaces it",
+			}
 		}
 
 		passphrase, err := choosePassphrase(st, from, to)
@@ -331,8 +342,11 @@ func choosePassphrase(st *cmdutil.Streams, from, to string) (string, error) {
 		}
 		return passphrase, nil
 	case !st.CanPrompt():
-		return "", &cmdutil.Failure{Code: cmdutil.ExitSyntax, Err: errors.New("you have to save the passphrase before it's used"),
-			Hint: "--save-to FILE generates one and saves it, and --passphrase-file FILE uses yours"}
+		return "", &cmdutil.Failure{
+			Code: cmdutil.ExitSyntax,
+			Err:  errors.New("you have to save the passphrase before it's used"),
+			Hint: "--save-to FILE generates one and saves it, and --passphrase-file FILE uses yours",
+		}
 	}
 
 	fmt.Fprintf(st.Err, "The passphrase of your backups is\n\n    %s\n\nSave it now. Without it, nobody can restore them.\n", passphrase)
@@ -346,7 +360,9 @@ func choosePassphrase(st *cmdutil.Streams, from, to string) (string, error) {
 func newBackupsCheck(st *cmdutil.Streams) *cobra.Command {
 	var scope app.BackupScope
 	cmd := &cobra.Command{
-		Use: "check", Short: "Read backups back, to find damage", Args: cmdutil.RangeArgs(0, 0, ""),
+		Use:   "check",
+		Short: "Read backups back, to find damage",
+		Args:  cmdutil.RangeArgs(0, 0, ""),
 		Long: `Read all data of the current project's backups, or of all backups, and verify it. Backups and restores
 of a project wait meanwhile. The brain does this by itself every day; of large backups, it reads a part each time.`,
 		Example: st.Program + " volume backups check --project shop\n" + st.Program + " volume backups check --cluster",
@@ -368,7 +384,10 @@ of a project wait meanwhile. The brain does this by itself every day; of large b
 
 func newBackupsStatus(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "status", Aliases: []string{"plans"}, Short: "Show the plans and checks of backups", Args: cmdutil.RangeArgs(0, 0, ""),
+		Use:     "status",
+		Aliases: []string{"plans"},
+		Short:   "Show the plans and checks of backups",
+		Args:    cmdutil.RangeArgs(0, 0, ""),
 		Example: st.Program + " volume backups status",
 	}
 	out := cmdutil.FormatFlag(cmd)

@@ -16,8 +16,9 @@ import (
 
 func newBackupsDrill(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "drill", Short: "Try a project's newest backup in a fork, now or on a schedule",
-		Args: cmdutil.WithHint(cmdutil.RangeArgs(0, 0, ""), "a drill restores a whole project: choose it with --project"),
+		Use:   "drill",
+		Short: "Try a project's newest backup in a fork, now or on a schedule",
+		Args:  cmdutil.WithHint(cmdutil.RangeArgs(0, 0, ""), "a drill restores a whole project: choose it with --project"),
 		Long: `Restore a project's newest backup into a fork without outgoing connections, wait until its apps are healthy,
 run your check there, and remove the fork. A failure is an alert, and its fork stays for a day.
 

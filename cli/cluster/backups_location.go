@@ -16,8 +16,10 @@ import (
 func newBackupsLocation(st *cmdutil.Streams) *cobra.Command {
 	var r api.BackupLocationRequest
 	cmd := &cobra.Command{
-		Use: "location [LOCATION]", Aliases: []string{"place"}, Short: "Show or change where backups go",
-		Args: cmdutil.RangeArgs(0, 1, "LOCATION"),
+		Use:     "location [LOCATION]",
+		Aliases: []string{"place"},
+		Short:   "Show or change where backups go",
+		Args:    cmdutil.RangeArgs(0, 1, "LOCATION"),
 		Long: `Show where backups go, or change that while the cluster runs. LOCATION is a directory,
 s3://BUCKET/PREFIX or sftp://USER@HOST/PATH. Directories and files are on the brain's machine.
 

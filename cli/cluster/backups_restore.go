@@ -189,8 +189,12 @@ func replacedBy(st *cmdutil.Streams, names []string, as string, volumes []app.Vo
 	for _, name := range names {
 		i := slices.IndexFunc(backups, func(b app.VolumeBackup) bool { return b.Name == name })
 		if i < 0 {
-			return "", &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: fmt.Errorf("backup %q %w", name, app.ErrNotFound), Hint: "'" +
-				st.Program + " volume backups' lists the backups; after a volume or an app, add latest or a past time such as '2026-12-24 14:30'"}
+			return "", &cmdutil.Failure{
+				Code: cmdutil.ExitCommand,
+				Err:  fmt.Errorf("backup %q %w", name, app.ErrNotFound),
+				Hint: "'" +
+					st.Program + " volume backups' lists the backups; after a volume or an app, add latest or a past time such as '2026-12-24 14:30'",
+			}
 		}
 
 		key, _ := app.ParseVolumeKey(cmp.Or(as, backups[i].Volume.String())) // the brain reports an invalid one

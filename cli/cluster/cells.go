@@ -24,7 +24,8 @@ func newCells(st *cmdutil.Streams) *cobra.Command {
 Memory is the sum of the limits of a cell's instances, plus what those without a limit use.`,
 		Example: st.Program + " cells\n" + st.Program + " cells -o json",
 	}, cmdutil.List[api.CellStatus]{
-		Items: "cells", Fetch: (*client.Client).Cells,
+		Items: "cells",
+		Fetch: (*client.Client).Cells,
 		Table: func(cells []api.CellStatus) *cmdutil.Table { return cellsTable(cells, st.Out.TTY) },
 		Name:  func(c api.CellStatus) string { return c.ID },
 		None:  "No cells. Add one from another Linux machine: lattice cell --join ADDR --token-file FILE",

@@ -61,8 +61,11 @@ The exit code is 1 if anything is broken. Warnings don't count.`,
 		}
 
 		if n := countFindings(fs, app.FindingBroken); n > 0 {
-			return &cmdutil.Failure{Code: cmdutil.ExitFailed, Err: fmt.Errorf("%d of %d checks failed", n, len(fs)),
-				Hint: "the arrow under each problem shows how to fix it"}
+			return &cmdutil.Failure{
+				Code: cmdutil.ExitFailed,
+				Err:  fmt.Errorf("%d of %d checks failed", n, len(fs)),
+				Hint: "the arrow under each problem shows how to fix it",
+			}
 		}
 		return nil
 	}
@@ -114,8 +117,11 @@ func diagnoseCluster(ctx context.Context, program string, b *client.Client) ([]a
 
 // checkRouter sends a request to the router from here. Any response is good.
 func checkRouter(ctx context.Context, url string) app.Finding {
-	f := app.Finding{Check: "router from here", State: app.FindingWarning,
-		Fix: "make the domain resolve to the router, in DNS or /etc/hosts, and open its port in the firewalls"}
+	f := app.Finding{
+		Check: "router from here",
+		State: app.FindingWarning,
+		Fix:   "make the domain resolve to the router, in DNS or /etc/hosts, and open its port in the firewalls",
+	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 

@@ -25,8 +25,10 @@ To let such users add routes in the domain, use 'project add-domain'.`,
 
 	cmd.AddCommand(
 		&cobra.Command{
-			Use: "add DOMAIN", Short: "Add a domain", Example: st.Program + " domain internal add example.com",
-			Args: cmdutil.RangeArgs(1, 1, "DOMAIN"),
+			Use:     "add DOMAIN",
+			Short:   "Add a domain",
+			Example: st.Program + " domain internal add example.com",
+			Args:    cmdutil.RangeArgs(1, 1, "DOMAIN"),
 			RunE: cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
 				if err := c.AddDomain(ctx, args[0]); err != nil {
 					return fmt.Errorf("add the domain: %w", err)
@@ -36,10 +38,14 @@ To let such users add routes in the domain, use 'project add-domain'.`,
 			}),
 		},
 		cmdutil.ListCommand(st, &cobra.Command{
-			Use: "list", Short: "List the internal domains", Example: st.Program + " domain internal list",
+			Use:     "list",
+			Short:   "List the internal domains",
+			Example: st.Program + " domain internal list",
 		}, cmdutil.List[string]{
-			Items: "domains", Fetch: (*client.Client).Domains, None: "No domains added.",
-			Name: func(d string) string { return d },
+			Items: "domains",
+			Fetch: (*client.Client).Domains,
+			None:  "No domains added.",
+			Name:  func(d string) string { return d },
 			Table: func(all []string) *cmdutil.Table {
 				var t cmdutil.Table
 				t.Header("Domain")
@@ -50,9 +56,11 @@ To let such users add routes in the domain, use 'project add-domain'.`,
 			},
 		}),
 		&cobra.Command{
-			Use: "remove DOMAIN…", Short: "Remove domains",
-			Example: st.Program + " domain internal remove example.com", Args: cmdutil.RangeArgs(1, -1, "DOMAIN"),
-			RunE: cmdutil.RemoveEach(st, "domains", (*client.Client).RemoveDomain, "Domain %s removed."),
+			Use:     "remove DOMAIN…",
+			Short:   "Remove domains",
+			Example: st.Program + " domain internal remove example.com",
+			Args:    cmdutil.RangeArgs(1, -1, "DOMAIN"),
+			RunE:    cmdutil.RemoveEach(st, "domains", (*client.Client).RemoveDomain, "Domain %s removed."),
 		},
 	)
 	return cmd

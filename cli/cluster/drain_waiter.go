@@ -98,9 +98,12 @@ func (d *drainWaiter) waitForVolumes(ctx context.Context, deadline time.Time) er
 			d.st.Info("%s: moving volume %s", d.cell, all[i].VolumeKey)
 		}
 		if time.Now().After(deadline) {
-			return &cmdutil.Failure{Code: cmdutil.ExitCommand, Details: []string{d.cell + " keeps draining."},
-				Err:  cmp.Or(err, fmt.Errorf("%s still has volumes after %v", d.cell, d.timeout)),
-				Hint: fmt.Sprintf("'%[1]s volumes' shows where they are, and '%[1]s doctor' what keeps failing", d.st.Program)}
+			return &cmdutil.Failure{
+				Code:    cmdutil.ExitCommand,
+				Details: []string{d.cell + " keeps draining."},
+				Err:     cmp.Or(err, fmt.Errorf("%s still has volumes after %v", d.cell, d.timeout)),
+				Hint:    fmt.Sprintf("'%[1]s volumes' shows where they are, and '%[1]s doctor' what keeps failing", d.st.Program),
+			}
 		}
 		if !backoff.Sleep(ctx, cellPollInterval/4) {
 			return ctx.Err()

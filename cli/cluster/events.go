@@ -110,8 +110,11 @@ func checkEventQuery(ctx context.Context, b *client.Client, q app.EventQuery) (e
 func checkCell(ctx context.Context, b *client.Client, id string) error {
 	cells, err := b.Cells(ctx)
 	if err == nil && !slices.ContainsFunc(cells, func(c api.CellStatus) bool { return c.ID == id }) {
-		err = &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: fmt.Errorf("cell %q %w", id, app.ErrNotFound),
-			Hint: "'" + cmdutil.ClientProgram() + " cells' lists the cells"}
+		err = &cmdutil.Failure{
+			Code: cmdutil.ExitCommand,
+			Err:  fmt.Errorf("cell %q %w", id, app.ErrNotFound),
+			Hint: "'" + cmdutil.ClientProgram() + " cells' lists the cells",
+		}
 	}
 	return err
 }

@@ -77,7 +77,8 @@ func explainName(ctx context.Context, st *cmdutil.Streams, brain *client.Client,
 		return e, err
 	}
 	return explain.Explanation{}, &cmdutil.Failure{
-		Code: cmdutil.ExitCommand, Err: errors.New("no app, task, schedule or cell has that name"),
+		Code: cmdutil.ExitCommand,
+		Err:  errors.New("no app, task, schedule or cell has that name"),
 		Hint: fmt.Sprintf("'%[1]s list', '%[1]s tasks', '%[1]s schedules' and '%[1]s cells' list the names", st.Program),
 	}
 }

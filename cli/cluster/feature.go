@@ -33,7 +33,10 @@ cluster or built in it are not affected.`,
 
 func newFeatureSet(st *cmdutil.Streams, verb, short string, enabled bool) *cobra.Command {
 	return &cobra.Command{
-		Use: verb + " NAME", Short: short, Example: st.Program + " feature " + verb + " docker-images", Args: cmdutil.RangeArgs(1, 1, "NAME"),
+		Use:     verb + " NAME",
+		Short:   short,
+		Example: st.Program + " feature " + verb + " docker-images",
+		Args:    cmdutil.RangeArgs(1, 1, "NAME"),
 		RunE: cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			f, err := c.SetFeature(ctx, args[0], enabled)
 			if err != nil {
@@ -48,10 +51,14 @@ func newFeatureSet(st *cmdutil.Streams, verb, short string, enabled bool) *cobra
 
 func newFeatureList(st *cmdutil.Streams) *cobra.Command {
 	return cmdutil.ListCommand(st, &cobra.Command{
-		Use: "list", Short: "List the features", Example: st.Program + " cluster feature list --output json",
+		Use:     "list",
+		Short:   "List the features",
+		Example: st.Program + " cluster feature list --output json",
 	}, cmdutil.List[app.Feature]{
-		Items: "features", Fetch: (*client.Client).Features, Table: featureTable,
-		Name: func(f app.Feature) string { return f.Name },
+		Items: "features",
+		Fetch: (*client.Client).Features,
+		Table: featureTable,
+		Name:  func(f app.Feature) string { return f.Name },
 	})
 }
 

@@ -79,7 +79,9 @@ func runSelfTest(ctx context.Context, st *cmdutil.Streams, b *client.Client, inf
 	passed := 0
 	began := time.Now()
 	failed, err := selftest.Run(ctx, selftest.Config{
-		Brain: b, Router: router, Domain: info.Domain,
+		Brain:  b,
+		Router: router,
+		Domain: info.Domain,
 		OnStep: func(name string, took time.Duration, err error) {
 			mark := cmdutil.Styled("ok", cmdutil.Green)
 			why := ""
@@ -101,8 +103,11 @@ func runSelfTest(ctx context.Context, st *cmdutil.Streams, b *client.Client, inf
 	case err != nil:
 		return fmt.Errorf("test: %w", err)
 	case failed > 0:
-		return &cmdutil.Failure{Code: cmdutil.ExitFailed, Err: fmt.Errorf("test: %d failed, %d passed", failed, passed),
-			Hint: "find the cause with: " + st.Program + " doctor"}
+		return &cmdutil.Failure{
+			Code: cmdutil.ExitFailed,
+			Err:  fmt.Errorf("test: %d failed, %d passed", failed, passed),
+			Hint: "find the cause with: " + st.Program + " doctor",
+		}
 	}
 
 	if !st.Quiet {

@@ -87,7 +87,9 @@ func addNamedToken(ctx context.Context, st *cmdutil.Streams, r api.NamedTokenReq
 	t, err := c.AddNamedToken(ctx, r)
 	if errors.Is(err, app.ErrExists) {
 		return &cmdutil.Failure{
-			Code: cmdutil.ExitCommand, Err: err, Hint: "choose another name, or first run '" + st.Program + " token remove " + r.Name + "'",
+			Code: cmdutil.ExitCommand,
+			Err:  err,
+			Hint: "choose another name, or first run '" + st.Program + " token remove " + r.Name + "'",
 		}
 	}
 	if err != nil {

@@ -197,9 +197,11 @@ func newUserList(st *cmdutil.Streams) *cobra.Command {
 		Short:   "List users",
 		Example: st.Program + " user list",
 	}, cmdutil.List[api.UserStatus]{
-		Items: "users", Fetch: (*client.Client).Users, Table: userTable,
-		Name: func(u api.UserStatus) string { return u.Name },
-		None: "No users besides the admin token. Add one: " + st.Program + " user invite NAME",
+		Items: "users",
+		Fetch: (*client.Client).Users,
+		Table: userTable,
+		Name:  func(u api.UserStatus) string { return u.Name },
+		None:  "No users besides the admin token. Add one: " + st.Program + " user invite NAME",
 	})
 }
 
@@ -295,7 +297,8 @@ each brain to update /etc/lattice/token.`,
 		}
 		if err := cmdutil.ChangeSavedTarget(func(t *cmdutil.Target) { t.Token = u.Token }); err != nil {
 			return &cmdutil.Failure{
-				Code: cmdutil.ExitFile, Err: err,
+				Code: cmdutil.ExitFile,
+				Err:  err,
 				Hint: "your old token no longer works: keep the new one that was printed, and log in with it later: " + st.Program + " login",
 			}
 		}

@@ -63,8 +63,11 @@ deleted. For a cell that is up and can write to its disk, use 'volume move', whi
 				return nil
 			case force:
 			case !st.CanPrompt():
-				return &cmdutil.Failure{Code: cmdutil.ExitSyntax, Err: errors.New("a failover loses the newest data"),
-					Hint: "confirm it with --force"}
+				return &cmdutil.Failure{
+					Code: cmdutil.ExitSyntax,
+					Err:  errors.New("a failover loses the newest data"),
+					Hint: "confirm it with --force",
+				}
 			case !st.Confirm("Fail over?"):
 				return cmdutil.Fail(cmdutil.ExitCommand, errors.New("nothing was changed"))
 			}

@@ -36,7 +36,8 @@ func backupsAt(
 	point, backups, err := app.ChooseBackups(volumes, candidates, until)
 	if err != nil {
 		return nil, &cmdutil.Failure{
-			Code: cmdutil.ExitCommand, Err: fmt.Errorf("restore %s: %w", cmp.Or(strings.Join(names, ", "), "the project "+st.Project), err),
+			Code: cmdutil.ExitCommand,
+			Err:  fmt.Errorf("restore %s: %w", cmp.Or(strings.Join(names, ", "), "the project "+st.Project), err),
 			Hint: "'" + st.Program + " volume backups' lists the backups",
 		}
 	}

@@ -42,8 +42,11 @@ a restart takes. The instances of a plain directory are stopped during the whole
 
 			if !moved[v.Group] {
 				if err := c.MoveVolume(cmd.Context(), v.ID, r, showVolumeProgress(st, key)); errors.Is(err, app.ErrNotFound) {
-					return &cmdutil.Failure{Code: cmdutil.ExitCode(err), Err: fmt.Errorf("move %s: %w", key, err),
-						Hint: "'" + st.Program + " cells' lists the cells"}
+					return &cmdutil.Failure{
+						Code: cmdutil.ExitCode(err),
+						Err:  fmt.Errorf("move %s: %w", key, err),
+						Hint: "'" + st.Program + " cells' lists the cells",
+					}
 				} else if err != nil {
 					return fmt.Errorf("move %s: %w", key, err)
 				}

@@ -31,9 +31,12 @@ The list also shows size limits, snapshots, the age of each copy and the last ba
 	}
 
 	list := cmdutil.List[app.VolumeStatus]{
-		Items: "volumes", Fetch: (*client.Client).Volumes, Table: volumesTable,
-		Name: func(v app.VolumeStatus) string { return v.VolumeKey.String() }, App: func(v app.VolumeStatus) string { return v.Owner() },
-		None: "No volumes. Create one with an app: " + st.Program + " create APP IMAGE --volume NAME:/PATH",
+		Items: "volumes",
+		Fetch: (*client.Client).Volumes,
+		Table: volumesTable,
+		Name:  func(v app.VolumeStatus) string { return v.VolumeKey.String() },
+		App:   func(v app.VolumeStatus) string { return v.Owner() },
+		None:  "No volumes. Create one with an app: " + st.Program + " create APP IMAGE --volume NAME:/PATH",
 	}
 
 	cmd.AddCommand(cmdutil.ListCommand(st, &cobra.Command{Use: "list", Short: "List volumes", Example: st.Program + " volume list"}, list),

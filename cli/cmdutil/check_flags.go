@@ -43,8 +43,11 @@ func (f *checkFlags) kindGiven() bool { return f.port != 0 || f.url != "" || f.c
 // check returns the check that the flags describe, by default one of the port.
 func (f *checkFlags) check() (app.Check, error) {
 	c := app.Check{
-		Type: app.CheckPort, Port: f.port, Timeout: app.Duration(f.timeout),
-		Interval: app.Duration(f.interval), Failures: f.failures,
+		Type:     app.CheckPort,
+		Port:     f.port,
+		Timeout:  app.Duration(f.timeout),
+		Interval: app.Duration(f.interval),
+		Failures: f.failures,
 	}
 	switch {
 	case f.command != "":

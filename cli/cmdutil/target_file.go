@@ -96,7 +96,9 @@ func LoadTargets() (targetConfig, error) {
 	}
 	if err != nil {
 		return ts, &Failure{
-			Code: ExitFile, Err: fmt.Errorf("read the target file %s: %w", path, err), Hint: "fix the file, or delete it and set the target again",
+			Code: ExitFile,
+			Err:  fmt.Errorf("read the target file %s: %w", path, err),
+			Hint: "fix the file, or delete it and set the target again",
 		}
 	}
 

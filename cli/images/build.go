@@ -81,12 +81,20 @@ func (f *buildFlags) request(cmd *cobra.Command, name, dir, forApp string) (app.
 
 	r := app.BuildRequest{
 		Build: app.Build{
-			Image: app.ClusterImagePrefix + strings.TrimPrefix(name, app.ClusterImagePrefix), Source: from,
-			Dockerfile: filepath.ToSlash(f.file), Target: f.target, Args: args, NoCache: f.noCache,
-			Builder: f.builder, Buildpacks: f.packs,
+			Image:      app.ClusterImagePrefix + strings.TrimPrefix(name, app.ClusterImagePrefix),
+			Source:     from,
+			Dockerfile: filepath.ToSlash(f.file),
+			Target:     f.target,
+			Args:       args,
+			NoCache:    f.noCache,
+			Builder:    f.builder,
+			Buildpacks: f.packs,
 		},
-		Project: apply.BuildProject(forApp), MemoryMB: int(f.memory),
-		DiskMB: int(f.disk), CPUWeight: f.cpuWeight, Timeout: app.Duration(f.timeout),
+		Project:   apply.BuildProject(forApp),
+		MemoryMB:  int(f.memory),
+		DiskMB:    int(f.disk),
+		CPUWeight: f.cpuWeight,
+		Timeout:   app.Duration(f.timeout),
 	}
 
 	for _, text := range f.secrets {

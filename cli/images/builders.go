@@ -52,7 +52,8 @@ A build that names no builder gets the first one that has its language, and its 
 architecture in the column Auto.`,
 		Example: st.Program + " image builders",
 	}, cmdutil.List[builder]{
-		Items: "builders", Table: builderTable,
+		Items: "builders",
+		Table: builderTable,
 		Fetch: func(c *client.Client, ctx context.Context) ([]builder, error) {
 			stored, err := c.Images(ctx)
 			return builders(stored), err

@@ -97,8 +97,10 @@ func newListDroplets(st *cmdutil.Streams) *cobra.Command {
 		Short:   "List images that were built or pushed, newest first",
 		Example: st.Program + " list-droplets\n" + st.Program + " list-droplets --output json",
 	}, cmdutil.List[app.StoredImage]{
-		Items: "droplets", Fetch: droplets, Table: dropletTable,
-		Name: func(i app.StoredImage) string { return strings.TrimPrefix(i.Name, app.ClusterImagePrefix) },
+		Items: "droplets",
+		Fetch: droplets,
+		Table: dropletTable,
+		Name:  func(i app.StoredImage) string { return strings.TrimPrefix(i.Name, app.ClusterImagePrefix) },
 	})
 }
 

@@ -36,9 +36,11 @@ func newImages(st *cmdutil.Streams) *cobra.Command {
 func newImageList(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: "List the images in the cluster's registry", Example: st.Program + " images"}
 	return cmdutil.ListCommand(st, cmd, cmdutil.List[app.StoredImage]{
-		Items: "images", Fetch: (*client.Client).Images, Table: imagesTable,
-		Name: imageName,
-		None: "No images. '" + st.Program + " image push FILE' adds one. Images of other registries are cached when an app first uses them.",
+		Items: "images",
+		Fetch: (*client.Client).Images,
+		Table: imagesTable,
+		Name:  imageName,
+		None:  "No images. '" + st.Program + " image push FILE' adds one. Images of other registries are cached when an app first uses them.",
 	})
 }
 
@@ -187,11 +189,17 @@ func removeImage(ctx context.Context, c *client.Client, project, ref string) err
 
 		switch {
 		case len(i.UsedBy) > 0:
-			return &cmdutil.Failure{Code: cmdutil.ExitCommand,
-				Err: fmt.Errorf("%s runs %s, or can roll back to it", strings.Join(i.UsedBy, ", "), imageName(i)), Hint: "remove the app first"}
+			return &cmdutil.Failure{
+				Code: cmdutil.ExitCommand,
+				Err:  fmt.Errorf("%s runs %s, or can roll back to it", strings.Join(i.UsedBy, ", "), imageName(i)),
+				Hint: "remove the app first",
+			}
 		case tagged && len(i.Tags) > 1:
-			return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: fmt.Errorf("%s has several tags: %s", ref, strings.Join(i.Tags, ", ")),
-				Hint: "to delete it with all of them, write " + i.Name + "@" + human.ShortDigest(i.Digest)}
+			return &cmdutil.Failure{
+				Code: cmdutil.ExitCommand,
+				Err:  fmt.Errorf("%s has several tags: %s", ref, strings.Join(i.Tags, ", ")),
+				Hint: "to delete it with all of them, write " + i.Name + "@" + human.ShortDigest(i.Digest),
+			}
 		}
 
 		r.Image = i.Name
@@ -279,7 +287,11 @@ func PushImage(ctx context.Context, st *cmdutil.Streams, file, want, other strin
 	want = apply.RepoFor(want, who.Projects, project)
 	base, via := c.RegistryEndpoint()
 	_, err = img.Push(ctx, archive.Remote{
-		Host: base.Host, Repo: want, Token: t.Token, Transport: via, Progress: st.TransferProgress("pushing " + want),
+		Host:      base.Host,
+		Repo:      want,
+		Token:     t.Token,
+		Transport: via,
+		Progress:  st.TransferProgress("pushing " + want),
 	})
 	if err != nil {
 		return "", err

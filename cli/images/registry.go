@@ -139,11 +139,15 @@ func mergeRegistry(known, given app.Registry, has func(flag string) bool) app.Re
 
 func newRegistryList(st *cmdutil.Streams) *cobra.Command {
 	return cmdutil.ListCommand(st, &cobra.Command{
-		Use: "list", Short: "List registries", Example: st.Program + " registry list --output json",
+		Use:     "list",
+		Short:   "List registries",
+		Example: st.Program + " registry list --output json",
 	}, cmdutil.List[app.Registry]{
-		Items: "registries", Fetch: (*client.Client).Registries, Table: registryTable,
-		Name: func(r app.Registry) string { return r.Host },
-		None: "No registries configured. Public images need none. '" + st.Program + " registry add HOST' adds one.",
+		Items: "registries",
+		Fetch: (*client.Client).Registries,
+		Table: registryTable,
+		Name:  func(r app.Registry) string { return r.Host },
+		None:  "No registries configured. Public images need none. '" + st.Program + " registry add HOST' adds one.",
 	})
 }
 
@@ -171,8 +175,10 @@ func connectionField(r app.Registry) cmdutil.Field {
 
 func newRegistryRemove(st *cmdutil.Streams) *cobra.Command {
 	return &cobra.Command{
-		Use: "remove HOST", Short: "Remove a registry",
-		Example: st.Program + " registry remove registry.lan:5000", Args: cmdutil.RangeArgs(1, 1, "HOST"),
+		Use:     "remove HOST",
+		Short:   "Remove a registry",
+		Example: st.Program + " registry remove registry.lan:5000",
+		Args:    cmdutil.RangeArgs(1, 1, "HOST"),
 		RunE: cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if err := c.RemoveRegistry(ctx, args[0]); err != nil {
 				return fmt.Errorf("remove the registry: %w", err)
@@ -229,8 +235,12 @@ func newRegistryDisallow(st *cmdutil.Streams) *cobra.Command {
 	return newAllowChange(st, "disallow", "Remove an allowed pattern", func(now, given []string) ([]string, error) {
 		for _, p := range given {
 			if !slices.Contains(now, p) {
-				return nil, &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: fmt.Errorf("pattern %q %w", p, app.ErrNotFound), Hint: "'" +
-					st.Program + " registry allowed' lists the patterns"}
+				return nil, &cmdutil.Failure{
+					Code: cmdutil.ExitCommand,
+					Err:  fmt.Errorf("pattern %q %w", p, app.ErrNotFound),
+					Hint: "'" +
+						st.Program + " registry allowed' lists the patterns",
+				}
 			}
 		}
 		return slices.DeleteFunc(now, func(p string) bool { return slices.Contains(given, p) }), nil
@@ -239,9 +249,12 @@ func newRegistryDisallow(st *cmdutil.Streams) *cobra.Command {
 
 func newRegistryAllowed(st *cmdutil.Streams) *cobra.Command {
 	return cmdutil.ListCommand(st, &cobra.Command{
-		Use: "allowed", Short: "List the patterns of images that may run", Example: st.Program + " registry allowed",
+		Use:     "allowed",
+		Short:   "List the patterns of images that may run",
+		Example: st.Program + " registry allowed",
 	}, cmdutil.List[string]{
-		Items: "allowed images", Fetch: (*client.Client).AllowedImages,
+		Items: "allowed images",
+		Fetch: (*client.Client).AllowedImages,
 		Table: func(patterns []string) *cmdutil.Table {
 			var t cmdutil.Table
 			for _, p := range patterns {

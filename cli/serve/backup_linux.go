@@ -62,7 +62,8 @@ func registerPassphrase(fs *pflag.FlagSet, file *string) {
 func readPassphrase(st *cmdutil.Streams, file string, prompt func() (string, error)) (string, error) {
 	if file == "" && !st.CanPrompt() {
 		return "", &cmdutil.Failure{
-			Code: cmdutil.ExitSyntax, Err: errors.New("the backup needs a passphrase, because it contains every secret of the cluster"),
+			Code: cmdutil.ExitSyntax,
+			Err:  errors.New("the backup needs a passphrase, because it contains every secret of the cluster"),
 			Hint: "put it into a file and name that with --passphrase-file FILE",
 		}
 	}

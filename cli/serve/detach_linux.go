@@ -98,7 +98,11 @@ func (d detachment) startService(ctx context.Context) error {
 	defer os.RemoveAll(private)
 
 	service := systemd.Transient{
-		Command: d.command, Env: os.Environ(), Log: d.log.Name(), DataDir: d.dataDir, StopSeconds: stopSeconds(d.evacuation),
+		Command:     d.command,
+		Env:         os.Environ(),
+		Log:         d.log.Name(),
+		DataDir:     d.dataDir,
+		StopSeconds: stopSeconds(d.evacuation),
 	}
 	if d.token != "" {
 		tokenFile := filepath.Join(private, "token")
@@ -168,8 +172,10 @@ func (d detachment) report(ctx context.Context, err error) error {
 	}
 	if err != nil {
 		return &cmdutil.Failure{
-			Code: cmdutil.ExitFailed, Err: fmt.Errorf("can't start Lattice: %w", err),
-			Details: lines[max(0, len(lines)-10):], Hint: "the full log is in " + d.log.Name(),
+			Code:    cmdutil.ExitFailed,
+			Err:     fmt.Errorf("can't start Lattice: %w", err),
+			Details: lines[max(0, len(lines)-10):],
+			Hint:    "the full log is in " + d.log.Name(),
 		}
 	}
 

@@ -18,9 +18,10 @@ import (
 func newFirewallRules(*cmdutil.Streams) *cobra.Command {
 	var f nodeFlags
 	cmd := &cobra.Command{
-		Use: "firewall-rules", Hidden: true,
-		Short: "Keep the rules that a brain needs in the firewalls of this machine",
-		Args:  cmdutil.RangeArgs(0, 0, ""),
+		Use:    "firewall-rules",
+		Hidden: true,
+		Short:  "Keep the rules that a brain needs in the firewalls of this machine",
+		Args:   cmdutil.RangeArgs(0, 0, ""),
 	}
 	f.register(cmd.Flags())
 

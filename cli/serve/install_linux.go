@@ -140,7 +140,10 @@ func (i *installCmd) read(cmd *cobra.Command) error {
 	}
 
 	i.plan = install.Plan{
-		Role: i.role, Binary: self, Settings: chosenSettings(i.common.Settings), DataDir: i.common.DataDir,
+		Role:        i.role,
+		Binary:      self,
+		Settings:    chosenSettings(i.common.Settings),
+		DataDir:     i.common.DataDir,
 		StopTimeout: stopSeconds(evacuation(i.cell)),
 	}
 	if i.cell.Join != "" {
@@ -233,7 +236,8 @@ func (i *installCmd) planFirewall() error {
 	}
 
 	f := install.Firewall{
-		Open: i.flags.open, Ports: install.Ports{Gossip: portOf(i.common.Gossip), Tunnel: app.TunnelPort, Apps: cell.AppPorts()},
+		Open:  i.flags.open,
+		Ports: install.Ports{Gossip: portOf(i.common.Gossip), Tunnel: app.TunnelPort, Apps: cell.AppPorts()},
 	}
 	for _, s := range i.flags.nodes {
 		p, err := netip.ParsePrefix(s)

@@ -91,8 +91,12 @@ remove it with '` + st.Program + ` brain remove', and let it join again.`,
 			err = r.fromFile(args[0])
 		}
 		if errors.Is(err, app.ErrExists) {
-			return &cmdutil.Failure{Code: cmdutil.ExitFile, Err: err, Hint: "--force moves it out of the way and restores the backup; " +
-				"to finish an interrupted restore instead, start Lattice and run 'ltc volume restore --lost'"}
+			return &cmdutil.Failure{
+				Code: cmdutil.ExitFile,
+				Err:  err,
+				Hint: "--force moves it out of the way and restores the backup; " +
+					"to finish an interrupted restore instead, start Lattice and run 'ltc volume restore --lost'",
+			}
 		}
 		return err
 	}

@@ -107,7 +107,8 @@ func checkNotCompose(cmd *cobra.Command, st *cmdutil.Streams) error {
 	}
 
 	return &cmdutil.Failure{
-		Code: cmdutil.ExitSyntax, Err: fmt.Errorf("%s is for Lattice itself, not for the Compose project in this directory", cmd.Name()),
+		Code: cmdutil.ExitSyntax,
+		Err:  fmt.Errorf("%s is for Lattice itself, not for the Compose project in this directory", cmd.Name()),
 		Hint: fmt.Sprintf("use '%s compose %s' for the project, or 'lattice %[2]s' for Lattice on this machine", st.Program, cmd.Name()),
 	}
 }

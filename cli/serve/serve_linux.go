@@ -240,11 +240,16 @@ func joinError(err error, isBrain bool) error {
 	switch {
 	case errors.Is(err, app.ErrUnauthorized):
 		return &cmdutil.Failure{
-			Code: cmdutil.ExitBadTarget, Err: err, Hint: "create a new token with " + create + " on the brain and pass it with --token-file FILE",
+			Code: cmdutil.ExitBadTarget,
+			Err:  err,
+			Hint: "create a new token with " + create + " on the brain and pass it with --token-file FILE",
 		}
 	case errors.Is(err, api.ErrUntrusted):
-		return &cmdutil.Failure{Code: cmdutil.ExitBadTarget, Err: err,
-			Hint: "check that --join is the address of the brain that issued the token, or create a new one there with " + create}
+		return &cmdutil.Failure{
+			Code: cmdutil.ExitBadTarget,
+			Err:  err,
+			Hint: "check that --join is the address of the brain that issued the token, or create a new one there with " + create,
+		}
 	}
 	return err
 }

@@ -13,9 +13,10 @@ func newTunnel(st *cmdutil.Streams) *cobra.Command {
 	var f nodeFlags
 	var stop bool
 	cmd := &cobra.Command{
-		Use: "tunnel", Hidden: true,
-		Short: "Start the tunnel between the router of a brain and the cells, or upgrade it",
-		Args:  cmdutil.RangeArgs(0, 0, ""),
+		Use:    "tunnel",
+		Hidden: true,
+		Short:  "Start the tunnel between the router of a brain and the cells, or upgrade it",
+		Args:   cmdutil.RangeArgs(0, 0, ""),
 	}
 	f.register(cmd.Flags())
 	cmd.Flags().BoolVar(&stop, "stop", false, "stop it")

@@ -77,8 +77,12 @@ shared volumes that the app has at that time. Runs are skipped while the app is 
 		}
 
 		sch, err := b.CreateSchedule(ctx, app.Schedule{
-			Name: f.inAppsProject(st, args[0]), Cron: args[1], TimeZone: zone,
-			Concurrency: app.ConcurrencyPolicy(concurrency), KeepTasks: keep, Task: t,
+			Name:        f.inAppsProject(st, args[0]),
+			Cron:        args[1],
+			TimeZone:    zone,
+			Concurrency: app.ConcurrencyPolicy(concurrency),
+			KeepTasks:   keep,
+			Task:        t,
 		})
 		if err != nil {
 			return scheduleError(st, "schedule "+args[0], err)
@@ -125,8 +129,12 @@ func newScheduleList(st *cmdutil.Streams) *cobra.Command {
 	name := func(s app.Schedule) string { return s.Name }
 	cmd := &cobra.Command{Use: "list", Short: "List schedules", Example: st.Program + " schedules"}
 	return cmdutil.ListCommand(st, cmd, cmdutil.List[app.Schedule]{
-		Items: "schedules", Fetch: (*client.Client).Schedules, Table: scheduleTable, Name: name, App: name,
-		None: "No schedules. Create one: " + st.Program + ` schedule add tick "@every 10m" lattice/hello -- /bin/hello task`,
+		Items: "schedules",
+		Fetch: (*client.Client).Schedules,
+		Table: scheduleTable,
+		Name:  name,
+		App:   name,
+		None:  "No schedules. Create one: " + st.Program + ` schedule add tick "@every 10m" lattice/hello -- /bin/hello task`,
 	})
 }
 

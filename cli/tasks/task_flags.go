@@ -63,7 +63,8 @@ func (f *taskFlags) checkArgs(cmd *cobra.Command, got []string, n int, what stri
 		}
 		if err == nil && strings.Contains(got[n], " ") {
 			return &cmdutil.Failure{
-				Code: cmdutil.ExitSyntax, Err: fmt.Errorf("%q can't be an image", got[n]),
+				Code: cmdutil.ExitSyntax,
+				Err:  fmt.Errorf("%q can't be an image", got[n]),
 				Hint: runAsAdvice + ": end the line with --as APP -- " + got[n],
 			}
 		}
@@ -109,10 +110,18 @@ func (f *taskFlags) prepare(cmd *cobra.Command, st *cmdutil.Streams, args []stri
 
 	f.warnOfMissingVolumes(cmd.Context(), st, b)
 	ctx, err := f.login.WithLogin(cmd.Context(), st)
-	return ctx, b, app.Task{Name: f.name, App: a, TaskOptions: app.TaskOptions{
-		As:      f.as,
-		Timeout: app.Duration(f.timeout), Retries: f.retries, ResultFile: f.result, CallbackURL: f.callback, TTL: app.Duration(f.ttl),
-	}}, err
+	return ctx, b, app.Task{
+		Name: f.name,
+		App:  a,
+		TaskOptions: app.TaskOptions{
+			As:          f.as,
+			Timeout:     app.Duration(f.timeout),
+			Retries:     f.retries,
+			ResultFile:  f.result,
+			CallbackURL: f.callback,
+			TTL:         app.Duration(f.ttl),
+		},
+	}, err
 }
 
 // inAppsProject returns the unique name of a task or schedule. With --as, a name in the current project moves to the app's project.

@@ -26,12 +26,14 @@ Image builds are tasks too, but only --builds lists them.`,
 
 	builds := cmd.Flags().Bool("builds", false, "list image builds instead")
 	return cmdutil.ListCommand(st, cmd, cmdutil.List[app.Task]{
-		Items: "tasks", Table: taskTable,
+		Items: "tasks",
+		Table: taskTable,
 		Fetch: func(c *client.Client, ctx context.Context) ([]app.Task, error) {
 			all, err := c.Tasks(ctx)
 			return slices.DeleteFunc(all, func(t app.Task) bool { return t.Build != nil != *builds }), err
 		},
-		Name: func(t app.Task) string { return t.Name }, App: func(t app.Task) string { return t.Name },
+		Name: func(t app.Task) string { return t.Name },
+		App:  func(t app.Task) string { return t.Name },
 		None: "No tasks. Run one: " + st.Program + " run lattice/hello -- /bin/hello task",
 	})
 }

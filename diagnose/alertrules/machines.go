@@ -105,10 +105,18 @@ func (d *detector) machineConditions() (all []Condition) {
 			continue
 		}
 
-		c := Condition{Hold: usualHold, Doubtful: !m.lost(), Alert: app.Alert{
-			ID: m.id(), Rule: app.AlertMachineLost, Subject: m.name, Summary: "cell " + m.name + " is lost", Command: program + " explain " + m.name,
-			Advice: fmt.Sprintf("This shows what has happened. If it's gone for good, run 'ltc cell remove %s'.", m.name),
-		}}
+		c := Condition{
+			Hold:     usualHold,
+			Doubtful: !m.lost(),
+			Alert: app.Alert{
+				ID:      m.id(),
+				Rule:    app.AlertMachineLost,
+				Subject: m.name,
+				Summary: "cell " + m.name + " is lost",
+				Command: program + " explain " + m.name,
+				Advice:  fmt.Sprintf("This shows what has happened. If it's gone for good, run 'ltc cell remove %s'.", m.name),
+			},
+		}
 		if m.brain {
 			c.Summary = "brain " + m.name + " is lost"
 			c.Advice = fmt.Sprintf("This shows what has happened. If it's gone for good, run 'ltc brain remove %s'.", m.name)
@@ -125,11 +133,21 @@ func (d *detector) machineConditions() (all []Condition) {
 		for _, project := range slices.Sorted(maps.Keys(m.down)) {
 			apps := m.down[project]
 			down = append(down, apps...)
-			parts = append(parts, Condition{Hold: usualHold, Doubtful: c.Doubtful, Alert: app.Alert{
-				ID: m.id() + "/" + project, Rule: app.AlertAppDown, Subject: apps[0], Project: project, PartOf: m.id(),
-				Summary: areDown(apps), Cause: c.Summary,
-				Command: program + " explain " + apps[0], Advice: "This shows what it's waiting for, and how to fix it.",
-			}})
+			parts = append(parts, Condition{
+				Hold:     usualHold,
+				Doubtful: c.Doubtful,
+				Alert: app.Alert{
+					ID:      m.id() + "/" + project,
+					Rule:    app.AlertAppDown,
+					Subject: apps[0],
+					Project: project,
+					PartOf:  m.id(),
+					Summary: areDown(apps),
+					Cause:   c.Summary,
+					Command: program + " explain " + apps[0],
+					Advice:  "This shows what it's waiting for, and how to fix it.",
+				},
+			})
 		}
 
 		if len(down) > 0 {
@@ -151,11 +169,18 @@ func areDown(apps []string) string {
 
 func (d *detector) checkFailovers() {
 	if d.FormerLeader != "" && d.FormerLeader != d.Leader {
-		c := Condition{Hold: usualHold, Alert: app.Alert{
-			ID: "failover/leader", Subject: d.FormerLeader, Summary: "failover: " + d.Leader + " is the leader now", Since: d.LeadsSince,
-			Cause:   fmt.Sprintf("the leader %s stopped responding, and %s took over in a failover", d.FormerLeader, d.Leader),
-			Command: program + " brains", Advice: "This shows the role and health of each brain.",
-		}}
+		c := Condition{
+			Hold: usualHold,
+			Alert: app.Alert{
+				ID:      "failover/leader",
+				Subject: d.FormerLeader,
+				Summary: "failover: " + d.Leader + " is the leader now",
+				Since:   d.LeadsSince,
+				Cause:   fmt.Sprintf("the leader %s stopped responding, and %s took over in a failover", d.FormerLeader, d.Leader),
+				Command: program + " brains",
+				Advice:  "This shows the role and health of each brain.",
+			},
+		}
 		d.addFailover(c, d.machine(d.FormerLeader), leaderFailoverTime)
 	}
 
@@ -241,11 +266,20 @@ func (d *detector) checkShortages(withForks Input) {
 
 		at := cell.HostStatus.OutOfMemoryAt.Add(-time.Duration(cell.HostStatus.ClockSkew))
 		if d.Now.Sub(at) < app.FailureWindow {
-			d.add(Condition{Hold: briefHold, Alert: app.Alert{
-				ID: "shortage/" + cell.ID, Rule: app.AlertOutOfMemory, Subject: cell.ID, Cell: cell.ID, Since: at,
-				Summary: "cell " + cell.ID + " has run out of memory", Cause: withForks.causeOfShortage(cell.ID, at),
-				Command: program + " app top --sort memory", Advice: "This shows what uses the memory now. Give that a limit, or add a cell.",
-			}})
+			d.add(Condition{
+				Hold: briefHold,
+				Alert: app.Alert{
+					ID:      "shortage/" + cell.ID,
+					Rule:    app.AlertOutOfMemory,
+					Subject: cell.ID,
+					Cell:    cell.ID,
+					Since:   at,
+					Summary: "cell " + cell.ID + " has run out of memory",
+					Cause:   withForks.causeOfShortage(cell.ID, at),
+					Command: program + " app top --sort memory",
+					Advice:  "This shows what uses the memory now. Give that a limit, or add a cell.",
+				},
+			})
 		}
 	}
 }

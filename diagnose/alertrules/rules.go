@@ -126,9 +126,16 @@ func (d *detector) isOpen(id string) bool {
 
 // about returns a condition about an app, or anything else with a unique name. kind is the first part of its ID.
 func about(kind, name string, rule app.AlertRule, summary string) Condition {
-	return Condition{Hold: usualHold, Alert: app.Alert{
-		ID: kind + "/" + name, Rule: rule, Subject: name, Project: app.ProjectOf(name), Summary: summary,
-	}}
+	return Condition{
+		Hold: usualHold,
+		Alert: app.Alert{
+			ID:      kind + "/" + name,
+			Rule:    rule,
+			Subject: name,
+			Project: app.ProjectOf(name),
+			Summary: summary,
+		},
+	}
 }
 
 // once returns c for something that has happened at a certain time.
@@ -181,11 +188,21 @@ func sentence(text string) string {
 
 func (d *detector) checkProblems() {
 	for _, p := range d.Problems {
-		c := Condition{Hold: briefHold, Alert: app.Alert{
-			ID: "problem/" + strings.Join(slices.Concat([]string{p.Cell, p.What}, p.Apps), "/"), Rule: cmp.Or(p.Rule, app.AlertBackground),
-			Subject: cmp.Or(p.Cell, "brain"), Project: p.Project, Cell: p.Cell, Since: p.Since,
-			Summary: "Lattice " + p.What, Cause: p.Error, Command: program + " doctor", Advice: sentence(p.Advice),
-		}}
+		c := Condition{
+			Hold: briefHold,
+			Alert: app.Alert{
+				ID:      "problem/" + strings.Join(slices.Concat([]string{p.Cell, p.What}, p.Apps), "/"),
+				Rule:    cmp.Or(p.Rule, app.AlertBackground),
+				Subject: cmp.Or(p.Cell, "brain"),
+				Project: p.Project,
+				Cell:    p.Cell,
+				Since:   p.Since,
+				Summary: "Lattice " + p.What,
+				Cause:   p.Error,
+				Command: program + " doctor",
+				Advice:  sentence(p.Advice),
+			},
+		}
 		if p.Cell != "" {
 			c.Cause = p.String()
 		}

@@ -40,8 +40,10 @@ func (m *Meter) Measure(now time.Time) app.HostUsage {
 
 	ticks := parseTicks(string(stat))
 	m.usage = app.HostUsage{
-		CPUPercent: ticks.percentSince(m.ticks), Cores: ticks.cores,
-		MemoryBytes: int64(totalMB-freeMB) << 20, MemoryTotalBytes: int64(totalMB) << 20,
+		CPUPercent:       ticks.percentSince(m.ticks),
+		Cores:            ticks.cores,
+		MemoryBytes:      int64(totalMB-freeMB) << 20,
+		MemoryTotalBytes: int64(totalMB) << 20,
 	}
 	m.at = now
 	m.ticks = ticks

@@ -110,9 +110,12 @@ func (ac appContext) history() []Step {
 	}
 
 	if lastCrash < 0 && ac.instance.Crashes > 0 {
-		steps = append(steps, Step{Time: ac.instance.Since, Outcome: Bad,
-			Text:   fmt.Sprintf("crashed %s: %s", times(ac.instance.Crashes), ac.instance.Reason),
-			Output: ac.lastOutput(ac.instance.Index, "", ac.Now)})
+		steps = append(steps, Step{
+			Time:    ac.instance.Since,
+			Outcome: Bad,
+			Text:    fmt.Sprintf("crashed %s: %s", times(ac.instance.Crashes), ac.instance.Reason),
+			Output:  ac.lastOutput(ac.instance.Index, "", ac.Now),
+		})
 	}
 	return steps
 }

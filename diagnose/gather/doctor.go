@@ -18,7 +18,9 @@ func Findings(ctx context.Context, b *client.Client, info api.Info, program, ver
 	own, err := b.Diagnose(ctx)
 	if err != nil {
 		fs = append(fs, app.Finding{
-			Check: "brain's host", State: app.FindingUnknown, Message: fmt.Sprintf("the brain can't check its host: %v", err),
+			Check:   "brain's host",
+			State:   app.FindingUnknown,
+			Message: fmt.Sprintf("the brain can't check its host: %v", err),
 		})
 	}
 

@@ -16,7 +16,9 @@ import (
 
 func createApp(ctx context.Context, t *testRun) error {
 	_, err := t.brain.CreateApp(ctx, app.App{
-		Name: t.name, Spec: app.Spec{Image: image, MemoryMB: 64, Env: map[string]string{"LATTICE_TEST": t.name}}, Scale: app.Scale{Instances: 1},
+		Name:  t.name,
+		Spec:  app.Spec{Image: image, MemoryMB: 64, Env: map[string]string{"LATTICE_TEST": t.name}},
+		Scale: app.Scale{Instances: 1},
 	})
 	if err != nil {
 		return err

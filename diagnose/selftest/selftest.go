@@ -111,9 +111,11 @@ func newTestRun(cfg Config) *testRun {
 	}
 	id := app.NewGUID()[:8]
 	return &testRun{
-		Config: cfg, brain: cfg.Brain,
-		http: &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DialContext: dial}},
-		name: "lattice-test-" + id, task: "lattice-test-" + id + "-task",
+		Config: cfg,
+		brain:  cfg.Brain,
+		http:   &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DialContext: dial}},
+		name:   "lattice-test-" + id,
+		task:   "lattice-test-" + id + "-task",
 	}
 }
 

@@ -20,8 +20,9 @@ func runTask(ctx context.Context, t *testRun) error {
 		Name: t.task,
 		App: app.App{
 			Spec: app.Spec{
-				Image:   image,
-				Command: []string{"/bin/hello", "task", "-exit", fmt.Sprint(exitCode), "-write", "/tmp/result", "-say", t.task}, MemoryMB: 64,
+				Image:    image,
+				Command:  []string{"/bin/hello", "task", "-exit", fmt.Sprint(exitCode), "-write", "/tmp/result", "-say", t.task},
+				MemoryMB: 64,
 			},
 			Scale: app.Scale{Instances: 1},
 		},
@@ -51,7 +52,8 @@ func runTask(ctx context.Context, t *testRun) error {
 // execCommand runs a command in an instance, as 'ltc exec' does.
 func execCommand(ctx context.Context, t *testRun) error {
 	link, err := t.brain.Exec(ctx, t.name, app.NoIndex, sessions.Request{
-		Kind: sessions.KindExec, Command: []string{"/bin/hello", "task", "-exit", fmt.Sprint(exitCode), "-say", t.name},
+		Kind:    sessions.KindExec,
+		Command: []string{"/bin/hello", "task", "-exit", fmt.Sprint(exitCode), "-say", t.name},
 	})
 	if err != nil {
 		return err

@@ -49,7 +49,12 @@ func (s *session) serveGit(ctx context.Context, service, repository string) erro
 		return errors.New("this remote doesn't support Git LFS: if the app doesn't need those files, push with --no-verify")
 	}
 	return s.conn.server.cfg.Git(ctx, GitSession{
-		User: s.conn.user.Name, Push: service == "receive-pack", Repository: repository, Stdin: s.ch, Stdout: s.ch, Stderr: s.ch.Stderr(),
+		User:       s.conn.user.Name,
+		Push:       service == "receive-pack",
+		Repository: repository,
+		Stdin:      s.ch,
+		Stdout:     s.ch,
+		Stderr:     s.ch.Stderr(),
 	})
 }
 
@@ -60,8 +65,11 @@ func (s *Server) explainKey(user string, public ssh.PublicKey, err error) error 
 	if !isGitUser(user, "git") || s.keyAdvice.Take(fingerprint, time.Now()) > 0 {
 		return err
 	}
-	return &ssh.BannerError{Err: err, Message: fmt.Sprintf(
-		"The key %s belongs to no admin or editor. If no other key works, add yours with 'ltc ssh-key add FILE'.\r\n", fingerprint)}
+	return &ssh.BannerError{
+		Err: err,
+		Message: fmt.Sprintf(
+			"The key %s belongs to no admin or editor. If no other key works, add yours with 'ltc ssh-key add FILE'.\r\n", fingerprint),
+	}
 }
 
 // checkTarget returns an error for the client unless the SSH user names a container, or is one for Git.

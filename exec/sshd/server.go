@@ -187,12 +187,15 @@ func (s *Server) userByKey(public ssh.PublicKey) (User, error) {
 		return User{}, err
 	}
 
-	return User{Name: g.Name, CheckAccess: func() error {
-		if _, ok := s.cfg.Keys.find(public); !ok {
-			return app.Unauthorized("key %s was removed", key.Name)
-		}
-		return g.CheckAccess()
-	}}, nil
+	return User{
+		Name: g.Name,
+		CheckAccess: func() error {
+			if _, ok := s.cfg.Keys.find(public); !ok {
+				return app.Unauthorized("key %s was removed", key.Name)
+			}
+			return g.CheckAccess()
+		},
+	}, nil
 }
 
 // login authenticates a client, unless it has failed too often. The app is looked up

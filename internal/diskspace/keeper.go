@@ -87,16 +87,19 @@ func (k *Keeper) Reader(ctx context.Context, r io.Reader, dir string) io.Reader 
 // FairReader is like Reader, for an owner whose files take held bytes, plus the bytes read. Once less than a tenth of
 // the disk is free, the rest is for owners who hold less than that.
 func (k *Keeper) FairReader(ctx context.Context, r io.Reader, dir string, held int64) io.Reader {
-	return &reader{r: r, check: func(read int64) error {
-		enough := func(s Space) bool { return s.fair(held+read) == nil }
-		if !enough(Measure(dir)) {
-			k.clean(ctx, dir, Recent, enough)
-		}
-		if err := k.Need(ctx, dir, 0); err != nil {
-			return err
-		}
-		return Measure(dir).fair(held + read)
-	}}
+	return &reader{
+		r: r,
+		check: func(read int64) error {
+			enough := func(s Space) bool { return s.fair(held+read) == nil }
+			if !enough(Measure(dir)) {
+				k.clean(ctx, dir, Recent, enough)
+			}
+			if err := k.Need(ctx, dir, 0); err != nil {
+				return err
+			}
+			return Measure(dir).fair(held + read)
+		},
+	}
 }
 
 // Run cleans up disks that others are filling, until ctx is done.

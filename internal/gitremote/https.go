@@ -29,17 +29,22 @@ func (r Remote) openHTTPS(ctx context.Context) (*session, error) {
 		t.MaxResponseHeaderBytes = 64 << 10
 	})
 
-	client := &http.Client{Transport: transport, CheckRedirect: func(req *http.Request, via []*http.Request) error {
-		if req.URL.Scheme != "https" || len(via) > maxRedirects {
-			return errors.New("the server redirects too often, or to something other than HTTPS")
-		}
-		r.authorize(req)
-		return nil
-	}}
+	client := &http.Client{
+		Transport: transport,
+		CheckRedirect: func(req *http.Request, via []*http.Request) error {
+			if req.URL.Scheme != "https" || len(via) > maxRedirects {
+				return errors.New("the server redirects too often, or to something other than HTTPS")
+			}
+			r.authorize(req)
+			return nil
+		},
+	}
 
 	u := &url.URL{
-		Scheme: "https", Host: strings.TrimSuffix(r.HostPort, ":443"),
-		Path: strings.TrimRight(r.Path, "/") + "/info/refs", RawQuery: "service=git-upload-pack",
+		Scheme:   "https",
+		Host:     strings.TrimSuffix(r.HostPort, ":443"),
+		Path:     strings.TrimRight(r.Path, "/") + "/info/refs",
+		RawQuery: "service=git-upload-pack",
 	}
 	resp, err := r.request(ctx, client, u, nil)
 	if err != nil {

@@ -108,7 +108,8 @@ func (r Remote) openSSH(ctx context.Context) (_ *session, err error) {
 func (r Remote) logIn(conn net.Conn, key ssh.Signer, hostKey *string) (*ssh.Client, error) {
 	first := make(chan string, 1) // the callback runs again when keys are renewed
 	c, channels, requests, err := ssh.NewClientConn(conn, r.HostPort, &ssh.ClientConfig{
-		User: r.User, Auth: []ssh.AuthMethod{ssh.PublicKeys(key)},
+		User: r.User,
+		Auth: []ssh.AuthMethod{ssh.PublicKeys(key)},
 		HostKeyAlgorithms: []string{ // in OpenSSH's order, so that users see the fingerprint that they know
 			ssh.KeyAlgoED25519, ssh.KeyAlgoECDSA256, ssh.KeyAlgoECDSA384, ssh.KeyAlgoECDSA521, ssh.KeyAlgoRSASHA512, ssh.KeyAlgoRSASHA256,
 		},

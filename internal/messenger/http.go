@@ -89,8 +89,11 @@ func (r Receiver) request(m Message) (*http.Request, error) {
 	}
 
 	return &http.Request{
-		Method: http.MethodPost, URL: &to, Header: http.Header{"Content-Type": {"application/json"}},
-		Body: io.NopCloser(&data), ContentLength: int64(data.Len()),
+		Method:        http.MethodPost,
+		URL:           &to,
+		Header:        http.Header{"Content-Type": {"application/json"}},
+		Body:          io.NopCloser(&data),
+		ContentLength: int64(data.Len()),
 	}, nil
 }
 

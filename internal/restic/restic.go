@@ -139,7 +139,8 @@ func serve(ctx context.Context, h http.Handler) (url, secret string, stop func()
 	ctx, cancel := context.WithCancel(ctx)
 	var serving sync.RWMutex
 	srv := &http.Server{
-		ReadHeaderTimeout: time.Minute, BaseContext: func(net.Listener) context.Context { return ctx },
+		ReadHeaderTimeout: time.Minute,
+		BaseContext:       func(net.Listener) context.Context { return ctx },
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			serving.RLock()
 			defer serving.RUnlock()

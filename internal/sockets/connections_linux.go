@@ -70,10 +70,12 @@ func Accepted(dir string) ([]Connection, error) {
 
 func (m diagMessage) connection(info unix.TCPInfo) Connection {
 	return Connection{
-		Client:    m.address(m.RemoteAddress, m.RemotePort),
-		SinceSent: time.Duration(info.Last_data_sent) * time.Millisecond, SinceReceived: time.Duration(info.Last_data_recv) * time.Millisecond,
-		Unanswered: info.Data_segs_in > 0 && (info.Last_data_recv < info.Last_data_sent || info.Data_segs_out == 0),
-		Sending:    m.Unacknowledged > 0, ClientClosed: m.State == unix.BPF_TCP_CLOSE_WAIT,
+		Client:        m.address(m.RemoteAddress, m.RemotePort),
+		SinceSent:     time.Duration(info.Last_data_sent) * time.Millisecond,
+		SinceReceived: time.Duration(info.Last_data_recv) * time.Millisecond,
+		Unanswered:    info.Data_segs_in > 0 && (info.Last_data_recv < info.Last_data_sent || info.Data_segs_out == 0),
+		Sending:       m.Unacknowledged > 0,
+		ClientClosed:  m.State == unix.BPF_TCP_CLOSE_WAIT,
 	}
 }
 

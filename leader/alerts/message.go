@@ -92,7 +92,8 @@ func (s *Set) testMessage(r app.AlertReceiver) messenger.Message {
 		of = "the alerts of the project " + r.Project
 	}
 	return messenger.Message{
-		Title: "Test message from Lattice", JSON: payload{Status: "test", Cluster: s.cfg.Cluster},
-		Text: fmt.Sprintf("The receiver %s works, and gets %s.\n\nCluster: %s", r.Name, of, s.cfg.Cluster),
+		Title: "Test message from Lattice",
+		JSON:  payload{Status: "test", Cluster: s.cfg.Cluster},
+		Text:  fmt.Sprintf("The receiver %s works, and gets %s.\n\nCluster: %s", r.Name, of, s.cfg.Cluster),
 	}
 }

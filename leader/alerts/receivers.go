@@ -263,16 +263,25 @@ func (s *Set) Problems() (all []app.Problem) {
 	for _, r := range s.Receivers() {
 		if r.Problem != "" && s.tracker.passed(failingAfter, r.FailingSince, time.Now()) {
 			all = append(all, app.Problem{
-				What: cantReach + r.Name, Error: r.Problem, Since: r.FailingSince, Project: r.Project, Rule: app.AlertDelivery,
-				Command: "alert test " + r.Name, Advice: "tries again now",
+				What:    cantReach + r.Name,
+				Error:   r.Problem,
+				Since:   r.FailingSince,
+				Project: r.Project,
+				Rule:    app.AlertDelivery,
+				Command: "alert test " + r.Name,
+				Advice:  "tries again now",
 			})
 		}
 	}
 
 	for _, name := range s.receivers.Damaged() {
 		all = append(all, app.Problem{
-			What: cantReach + name, Error: "its record is damaged", Since: s.tracker.started, Rule: app.AlertDelivery,
-			Command: "alert receiver remove " + name, Advice: "removes it, so that you can add it again",
+			What:    cantReach + name,
+			Error:   "its record is damaged",
+			Since:   s.tracker.started,
+			Rule:    app.AlertDelivery,
+			Command: "alert receiver remove " + name,
+			Advice:  "removes it, so that you can add it again",
 		})
 	}
 	return all

@@ -65,8 +65,11 @@ type tracker struct {
 
 func newTracker(started time.Time, speed int) *tracker {
 	return &tracker{
-		started: started, speed: time.Duration(max(1, speed)),
-		records: map[string]*record{}, changed: map[string]bool{}, flaps: map[string]flap{},
+		started: started,
+		speed:   time.Duration(max(1, speed)),
+		records: map[string]*record{},
+		changed: map[string]bool{},
+		flaps:   map[string]flap{},
 	}
 }
 

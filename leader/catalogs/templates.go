@@ -102,8 +102,14 @@ func (s *Set) convert(r app.TemplateRequest, known map[string]string) (details a
 	target.HTTP, target.HTTPS = s.cfg.RouterURLs()
 	p, err := source.Convert(target)
 	details = app.TemplateDetails{
-		Template: t, Project: r.Project, Instructions: source.Instructions,
-		Files: p.Files, Images: p.Images, Variables: slices.Sorted(maps.Keys(p.Variables)), URLs: p.URLs, Notes: p.Notes,
+		Template:     t,
+		Project:      r.Project,
+		Instructions: source.Instructions,
+		Files:        p.Files,
+		Images:       p.Images,
+		Variables:    slices.Sorted(maps.Keys(p.Variables)),
+		URLs:         p.URLs,
+		Notes:        p.Notes,
 	}
 	if err != nil {
 		details.Problem = printable.Line(err.Error())

@@ -46,9 +46,14 @@ func (r *Runner) ChangeVariables(who app.Principal, project string, change app.V
 // variablesRequest asks to deploy the source of a release again.
 func variablesRequest(who app.Principal, release app.Deploy, change app.VariablesChange) Request {
 	return Request{
-		Project: release.Project, Name: release.Name, User: who.Name, UserID: who.ID, Trigger: app.TriggerVariables,
-		Subject: "change " + strings.Join(change.Names(), ", "), Variables: change,
-		Tar: func(_ context.Context, w io.Writer) error { return tar.NewWriter(w).Close() },
+		Project:   release.Project,
+		Name:      release.Name,
+		User:      who.Name,
+		UserID:    who.ID,
+		Trigger:   app.TriggerVariables,
+		Subject:   "change " + strings.Join(change.Names(), ", "),
+		Variables: change,
+		Tar:       func(_ context.Context, w io.Writer) error { return tar.NewWriter(w).Close() },
 	}
 }
 

@@ -165,7 +165,10 @@ func (c *child) run(ctx context.Context) error {
 	for _, s := range d.Steps { // so that what the brain would refuse is known before anything has changed
 		if c.Preview {
 			c.result.Steps = append(c.result.Steps, app.DeployStep{
-				App: s.App, Action: string(s.Action), Image: s.Want.Image, Changes: withoutSourcePath(s.Changes),
+				App:     s.App,
+				Action:  string(s.Action),
+				Image:   s.Want.Image,
+				Changes: withoutSourcePath(s.Changes),
 			})
 		}
 		refusal := c.checkStep(ctx, s) // a preview lists the other steps all the same
@@ -287,8 +290,14 @@ func (c *child) prepare(ctx context.Context) (*apply.Deployment, error) {
 	maps.DeleteFunc(options, func(name, _ string) bool { return !compose.IsOption(name) })
 	dir := filepath.Join(c.checkout, c.Path)
 	src := apply.Source{
-		Env: options, Variables: apply.FixedVariables(c.Variables),
-		Dir: dir, Repository: c.checkout, Project: d.Project, CurrentProject: d.Project, Set: d.Name, Host: string(d.Trigger),
+		Env:            options,
+		Variables:      apply.FixedVariables(c.Variables),
+		Dir:            dir,
+		Repository:     c.checkout,
+		Project:        d.Project,
+		CurrentProject: d.Project,
+		Set:            d.Name,
+		Host:           string(d.Trigger),
 	}
 	_, noDockerfile := os.Lstat(filepath.Join(dir, "Dockerfile"))
 

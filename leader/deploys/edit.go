@@ -177,7 +177,11 @@ func (r *Runner) editRequest(who app.Principal, base app.Deploy, edit api.Releas
 	}
 
 	req, err := RequestFor(who.Name, app.DeployRequest{
-		Project: base.Project, Name: base.Name, Files: edit.Files, Variables: edit.Variables, Reset: edit.Reset,
+		Project:   base.Project,
+		Name:      base.Name,
+		Files:     edit.Files,
+		Variables: edit.Variables,
+		Reset:     edit.Reset,
 	})
 	if err != nil {
 		return Request{}, err

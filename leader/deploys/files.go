@@ -60,8 +60,13 @@ func RequestFor(user string, r app.DeployRequest) (Request, error) {
 		return tw.Close()
 	}
 	return Request{
-		Project: r.Project, Name: r.Name, User: user, Trigger: app.TriggerAPI, Tar: write,
-		Variables: app.VariablesChange{Set: r.Variables}, Reset: r.Reset,
+		Project:   r.Project,
+		Name:      r.Name,
+		User:      user,
+		Trigger:   app.TriggerAPI,
+		Tar:       write,
+		Variables: app.VariablesChange{Set: r.Variables},
+		Reset:     r.Reset,
 	}, nil
 }
 

@@ -109,8 +109,13 @@ func (r *Runner) Fork(ctx context.Context, p app.Project, values map[string]stri
 // forkRelease records a release of the parent as the first of its set in the fork p.
 func (r *Runner) forkRelease(p app.Project, who app.Principal, parent Release) (record, error) {
 	rec := record{Deploy: newDeploy(Request{
-		Project: p.Name, Name: fork.SetName(p, parent.Name), User: who.Name, UserID: who.ID, Trigger: app.TriggerFork,
-		Commit: parent.Commit, Subject: fmt.Sprintf("forked from release %d of %s", parent.Number, parent.Project),
+		Project: p.Name,
+		Name:    fork.SetName(p, parent.Name),
+		User:    who.Name,
+		UserID:  who.ID,
+		Trigger: app.TriggerFork,
+		Commit:  parent.Commit,
+		Subject: fmt.Sprintf("forked from release %d of %s", parent.Number, parent.Project),
 	})}
 	rec.State = app.DeploySucceeded
 	rec.EndedAt = rec.CreatedAt

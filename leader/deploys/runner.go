@@ -240,9 +240,17 @@ func (r *Runner) user(name, id string) (app.Principal, error) {
 func newDeploy(req Request) app.Deploy {
 	subject, _, _ := strings.Cut(req.Subject, "\n")
 	return app.Deploy{
-		ID: operations.NewID(), Project: req.Project, Name: cmp.Or(req.Name, req.Project),
-		Trigger: req.Trigger, User: req.User, Repository: req.Repository, Commit: req.Commit, Subject: excerpt(subject, maxSubjectBytes),
-		UserID: req.UserID, State: app.DeployQueued, CreatedAt: time.Now().UTC(),
+		ID:         operations.NewID(),
+		Project:    req.Project,
+		Name:       cmp.Or(req.Name, req.Project),
+		Trigger:    req.Trigger,
+		User:       req.User,
+		Repository: req.Repository,
+		Commit:     req.Commit,
+		Subject:    excerpt(subject, maxSubjectBytes),
+		UserID:     req.UserID,
+		State:      app.DeployQueued,
+		CreatedAt:  time.Now().UTC(),
 	}
 }
 

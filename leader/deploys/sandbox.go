@@ -99,8 +99,10 @@ func (r *Runner) runChild(ctx context.Context, d app.Deploy, req Request, out io
 		return rehearsal.admit(r.callerFor(d, req.again))
 	})
 	srv := &http.Server{
-		Handler: link, BaseContext: func(net.Listener) context.Context { return requests },
-		ReadHeaderTimeout: time.Minute, ErrorLog: slog.NewLogLogger(r.cfg.Log.Handler(), slog.LevelDebug),
+		Handler:           link,
+		BaseContext:       func(net.Listener) context.Context { return requests },
+		ReadHeaderTimeout: time.Minute,
+		ErrorLog:          slog.NewLogLogger(r.cfg.Log.Handler(), slog.LevelDebug),
 	}
 	go srv.Serve(ln)
 	defer srv.Close()
@@ -122,8 +124,17 @@ func (r *Runner) runChild(ctx context.Context, d app.Deploy, req Request, out io
 	})
 
 	j := job{
-		Deploy: d, Path: req.Path, Variables: vars, Again: req.again, Images: req.Images, NoFiles: req.NoFiles,
-		Prune: req.Prune, Reset: req.Reset, Rehearse: req.Rehearse, Preview: preview, Hold: r.holdFor(d, req),
+		Deploy:    d,
+		Path:      req.Path,
+		Variables: vars,
+		Again:     req.again,
+		Images:    req.Images,
+		NoFiles:   req.NoFiles,
+		Prune:     req.Prune,
+		Reset:     req.Reset,
+		Rehearse:  req.Rehearse,
+		Preview:   preview,
+		Hold:      r.holdFor(d, req),
 	}
 	err = runProcess(ctx, root, j, files, out)
 	cause := context.Cause(ctx)

@@ -52,8 +52,13 @@ func (r *Runner) Begin(ctx context.Context, req app.ReleaseRequest) (app.Deploy,
 	}
 
 	rec := record{Deploy: app.Deploy{
-		ID: id, Project: req.Project, Name: cmp.Or(req.Name, req.Project), Trigger: req.Trigger, User: who.Name, UserID: who.ID,
-		State: app.DeployRunning,
+		ID:      id,
+		Project: req.Project,
+		Name:    cmp.Or(req.Name, req.Project),
+		Trigger: req.Trigger,
+		User:    who.Name,
+		UserID:  who.ID,
+		State:   app.DeployRunning,
 	}}
 	describe(&rec)
 	if len(rec.Apps) == 0 && r.current(rec.Project, rec.Name).SourceDigest == rec.SourceDigest {

@@ -168,7 +168,12 @@ func (r *Runner) AdoptVariables(by app.Owner, project, repository string, values
 				continue
 			}
 			next.Values[name] = app.Variable{
-				Name: name, Value: value, User: by.Name, UserID: by.ID, UpdatedAt: time.Now().UTC(), Repository: repository,
+				Name:       name,
+				Value:      value,
+				User:       by.Name,
+				UserID:     by.ID,
+				UpdatedAt:  time.Now().UTC(),
+				Repository: repository,
 			}
 			delete(next.Removed, name)
 		}

@@ -121,8 +121,13 @@ func untriedVolume(f app.ForkStatus, apps []app.Status) string {
 
 func problem(d app.Drill) app.Problem {
 	p := app.Problem{
-		What: "can't complete the restore drill of " + d.Project, Error: d.Error, Since: d.FailingSince, Project: d.Project,
-		Rule: app.AlertBackup, Command: "volume backups drill --project " + d.Project, Advice: "tries again now, and shows the details",
+		What:    "can't complete the restore drill of " + d.Project,
+		Error:   d.Error,
+		Since:   d.FailingSince,
+		Project: d.Project,
+		Rule:    app.AlertBackup,
+		Command: "volume backups drill --project " + d.Project,
+		Advice:  "tries again now, and shows the details",
 	}
 	if d.Fork != "" {
 		p.Error += "; its fork " + d.Fork + " stays for a day"

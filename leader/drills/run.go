@@ -138,7 +138,9 @@ func (s *Set) try(ctx context.Context, d app.Drill, progress func(string)) resul
 
 	r := result{began: time.Now()}
 	r.fork, r.cause = s.cfg.Forks.Create(ctx, d.Project, app.ForkRequest{
-		Name: fork.GeneratedName(d.Project, "drill-"+app.NewGUID()[:6]), Purpose: app.ForkDrill, Source: app.ForkSource{Backup: app.LatestBackup},
+		Name:       fork.GeneratedName(d.Project, "drill-"+app.NewGUID()[:6]),
+		Purpose:    app.ForkDrill,
+		Source:     app.ForkSource{Backup: app.LatestBackup},
 		ForkChange: app.ForkChange{TTL: new(app.Duration(drillTimeout + app.FailedForkTTL)), Allow: &[]app.EgressRule{}},
 	})
 	if r.cause != nil {

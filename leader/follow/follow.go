@@ -285,8 +285,12 @@ func (p *project) examine(ctx context.Context, a app.App, f app.Follow, status *
 // latestVersion returns the newest version for a, from its registry if the last answer is too old or from before since.
 func (p *project) latestVersion(ctx context.Context, a *app.App, f app.Follow, rights app.Principal, since time.Time) *answer {
 	q := question{
-		running: app.ImageVersion{Image: a.Image, Digest: a.Digest}, platforms: platformsOf(a, p.Scheduler.Cells()),
-		rejected: lastRejected(a, p.services(a)), restricted: !rights.IsAdmin(), limited: !rights.HasAllProjects(), isService: a.IsService(),
+		running:    app.ImageVersion{Image: a.Image, Digest: a.Digest},
+		platforms:  platformsOf(a, p.Scheduler.Cells()),
+		rejected:   lastRejected(a, p.services(a)),
+		restricted: !rights.IsAdmin(),
+		limited:    !rights.HasAllProjects(),
+		isService:  a.IsService(),
 	}
 	if repo, own := app.ClusterRepo(a.Image); own {
 		q.mayPull = rights.MayPull(repo, p.Images.ImageOwners)
@@ -356,8 +360,13 @@ func (p *project) finish(ctx context.Context, a *app.App) error {
 		}
 	}
 
-	p.Emit(app.Event{Kind: app.EventFollowUpdated, App: a.Name, Index: app.NoIndex, Actor: app.ActorFromContext(ctx),
-		Message: "it runs " + app.ImageVersion{Image: a.Image, Digest: a.Digest}.String()})
+	p.Emit(app.Event{
+		Kind:    app.EventFollowUpdated,
+		App:     a.Name,
+		Index:   app.NoIndex,
+		Actor:   app.ActorFromContext(ctx),
+		Message: "it runs " + app.ImageVersion{Image: a.Image, Digest: a.Digest}.String(),
+	})
 	return nil
 }
 

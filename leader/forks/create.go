@@ -95,13 +95,21 @@ func newProject(parent app.Project, who app.Principal, r app.ForkRequest, passwo
 	p := app.Project{Name: r.Name, SleepAfter: app.Duration(app.DefaultForkSleep), SleepMode: app.SleepStop}
 	p.VolumeSettings.SizeMB = parent.VolumeSettings.SizeMB
 	p.Fork = &app.Fork{
-		Parent: parent.Name, Purpose: cmp.Or(r.Purpose, app.ForkManual), Branch: r.Branch, User: who.Name, Source: r.Source,
-		State: app.ForkCreating, CreatedAt: now, ReplacedSecrets: slices.Sorted(maps.Keys(parent.Forks.Secrets)),
+		Parent:          parent.Name,
+		Purpose:         cmp.Or(r.Purpose, app.ForkManual),
+		Branch:          r.Branch,
+		User:            who.Name,
+		Source:          r.Source,
+		State:           app.ForkCreating,
+		CreatedAt:       now,
+		ReplacedSecrets: slices.Sorted(maps.Keys(parent.Forks.Secrets)),
 	}
 
 	usual := fork.Egress(&app.Egress{Allow: parent.Forks.Allow}, parent.Egress)
 	applyChange(&p, app.ForkChange{
-		TTL: cmp.Or(r.TTL, new(app.Duration(app.DefaultForkTTL))), Public: cmp.Or(r.Public, new(false)), Allow: cmp.Or(r.Allow, &usual.Allow),
+		TTL:    cmp.Or(r.TTL, new(app.Duration(app.DefaultForkTTL))),
+		Public: cmp.Or(r.Public, new(false)),
+		Allow:  cmp.Or(r.Allow, &usual.Allow),
 	}, password, now)
 	return p
 }

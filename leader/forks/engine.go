@@ -72,9 +72,12 @@ func (m *Manager) WithEngine(ctx context.Context, who app.Principal, use func(*a
 
 	who.Forks = m.cfg.Index
 	ln := pipeListener{ctx, cancel, make(chan net.Conn)}
-	srv := &http.Server{Handler: m.api, BaseContext: func(net.Listener) context.Context {
-		return server.WithInternalCaller(ctx, func() (app.Principal, error) { return who, nil })
-	}}
+	srv := &http.Server{
+		Handler: m.api,
+		BaseContext: func(net.Listener) context.Context {
+			return server.WithInternalCaller(ctx, func() (app.Principal, error) { return who, nil })
+		},
+	}
 	go func() { _ = srv.Serve(ln) }() // it only ends by being closed
 	defer srv.Close()
 

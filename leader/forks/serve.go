@@ -250,7 +250,10 @@ func (m *Manager) settle(ctx context.Context, name string, failure error) error 
 // emit records an event in the parent's project, where it outlasts the fork.
 func (m *Manager) emit(ctx context.Context, kind string, p app.Project, predicate string) {
 	m.cfg.Emit(app.Event{
-		Kind: kind, App: app.JoinName(p.Name, p.Fork.Parent), Index: app.NoIndex, Actor: app.ActorFromContext(ctx),
+		Kind:    kind,
+		App:     app.JoinName(p.Name, p.Fork.Parent),
+		Index:   app.NoIndex,
+		Actor:   app.ActorFromContext(ctx),
 		Message: fmt.Sprintf("the %s %s %s", p.Fork.Purpose, p.Name, predicate),
 	})
 }

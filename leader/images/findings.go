@@ -38,7 +38,8 @@ func (im *Images) findingsOf(name, image string) []app.Finding {
 		return nil
 	}
 	return []app.Finding{{
-		Check: "image of " + name, State: app.FindingWarning,
+		Check: "image of " + name,
+		State: app.FindingWarning,
 		Message: fmt.Sprintf("it runs %s%s, which a deploy of %s has built, and which may have that project's source and secrets",
 			app.ClusterImagePrefix, repo, strings.Join(others, " and ")),
 		Fix: "build the image in the app's own project, or share it on purpose: " +

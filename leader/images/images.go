@@ -350,7 +350,11 @@ func (im *Images) PruneProject(ctx context.Context, project string, r api.PruneR
 
 func pruneOptions(r api.PruneRequest) registry.PruneOptions {
 	return registry.PruneOptions{
-		UnusedFor: time.Duration(r.UnusedFor), IncludePushed: r.IncludePushed, Name: r.Image, Digest: r.Digest, DryRun: r.DryRun,
+		UnusedFor:     time.Duration(r.UnusedFor),
+		IncludePushed: r.IncludePushed,
+		Name:          r.Image,
+		Digest:        r.Digest,
+		DryRun:        r.DryRun,
 	}
 }
 

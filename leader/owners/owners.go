@@ -161,7 +161,9 @@ func (k *Keeper) release(ctx context.Context, selected func(app.Work) bool) erro
 			result = "was replaced"
 		}
 		k.Emit(app.Event{
-			Kind: app.EventAudit + ".released", Index: app.NoIndex, Actor: app.ActorFromContext(ctx),
+			Kind:    app.EventAudit + ".released",
+			Index:   app.NoIndex,
+			Actor:   app.ActorFromContext(ctx),
 			Message: fmt.Sprintf("%s %s, because %s no longer has the rights for it", w, result, w.Owner.Name),
 		})
 	}

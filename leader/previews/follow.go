@@ -108,7 +108,9 @@ func (s *Set) end(ctx context.Context, now situation, branch string) error {
 			return err
 		}
 		s.cfg.Emit(app.Event{
-			Kind: app.EventForkExpires, App: app.JoinName(f.Name, f.Parent), Index: app.NoIndex,
+			Kind:  app.EventForkExpires,
+			App:   app.JoinName(f.Name, f.Parent),
+			Index: app.NoIndex,
 			Message: fmt.Sprintf("the preview %s expires on %s, because %s: 'ltc fork update %[1]s --ttl never' keeps it",
 				f.Name, f.ExpiresAt.Format(time.DateOnly), p.abandoned[branch]),
 		})
@@ -130,7 +132,12 @@ func (s *Set) update(ctx context.Context, project, branch string) {
 	}
 
 	listed := deploys.Request{
-		Project: project, Name: project, Branch: branch, Trigger: app.TriggerGit, Repository: now.remote.URL, Commit: now.remote.Commits[branch],
+		Project:    project,
+		Name:       project,
+		Branch:     branch,
+		Trigger:    app.TriggerGit,
+		Repository: now.remote.URL,
+		Commit:     now.remote.Commits[branch],
 	}
 	err = s.try(ctx, listed, func(ctx context.Context) (app.Deploy, error) {
 		req, remove, err := s.cfg.Repositories.Download(ctx, project, branch)

@@ -141,8 +141,13 @@ func checkData(parent app.Project, repository string, data []app.ForkedData) err
 // describe returns the state of a preview from its record, its fork and that fork's newest release, each of which may be zero.
 func describe(r record, f app.ForkStatus, d app.Deploy, isBusy bool) app.Preview {
 	p := app.Preview{
-		Fork: f.Name, Trigger: r.Trigger, Commit: r.Commit, Deploy: d.ID, URLs: append([]string{}, f.URLs...), ExpiresAt: f.ExpiresAt,
-		State: app.PreviewFailed,
+		Fork:      f.Name,
+		Trigger:   r.Trigger,
+		Commit:    r.Commit,
+		Deploy:    d.ID,
+		URLs:      append([]string{}, f.URLs...),
+		ExpiresAt: f.ExpiresAt,
+		State:     app.PreviewFailed,
 	}
 
 	switch {

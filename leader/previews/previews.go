@@ -273,8 +273,15 @@ func (s *Set) try(ctx context.Context, req deploys.Request, run func(context.Con
 	defer s.running.Delete(k)
 
 	r := record{
-		Project: req.Project, Branch: req.Branch, Trigger: req.Trigger, Repository: req.Repository, Set: req.Name,
-		Commit: req.Commit, Tries: 1, TriedAt: time.Now().UTC(), Problem: "its deploy was interrupted",
+		Project:    req.Project,
+		Branch:     req.Branch,
+		Trigger:    req.Trigger,
+		Repository: req.Repository,
+		Set:        req.Name,
+		Commit:     req.Commit,
+		Tries:      1,
+		TriedAt:    time.Now().UTC(),
+		Problem:    "its deploy was interrupted",
 	}
 	if before, _ := s.records.Get(k); before.Commit == r.Commit {
 		r.Tries += before.Tries

@@ -107,7 +107,10 @@ func receive(ctx context.Context, repo git.Repo, session sshd.GitSession, decide
 	}
 
 	err = runGit(ctx, repo, git.Command{
-		Args: append(args, "receive-pack", "."), Stdin: session.Stdin, Stdout: session.Stdout, Files: []*os.File{hookOut, hookIn},
+		Args:   append(args, "receive-pack", "."),
+		Stdin:  session.Stdin,
+		Stdout: session.Stdout,
+		Files:  []*os.File{hookOut, hookIn},
 	})
 	cancel(errors.New("the push has ended"))
 	hookOut.Close()

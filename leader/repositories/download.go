@@ -36,8 +36,15 @@ func (s *Set) remote(r record, sec secrets) gitremote.Remote {
 	a, _ := app.ParseGitAddress(r.URL) // the URL was validated before being stored
 	dialer, _ := s.cfg.User(r.User, r.Project)
 	return gitremote.Remote{
-		Dialer: dialer, SSH: a.SSH, HostPort: a.HostPort, Path: a.Path,
-		Token: sec.Token, CA: r.CA, User: a.User, Key: sec.SSHKey, HostKey: r.HostKey,
+		Dialer:   dialer,
+		SSH:      a.SSH,
+		HostPort: a.HostPort,
+		Path:     a.Path,
+		Token:    sec.Token,
+		CA:       r.CA,
+		User:     a.User,
+		Key:      sec.SSHKey,
+		HostKey:  r.HostKey,
 	}
 }
 
@@ -111,8 +118,14 @@ func (s *Set) downloadIn(ctx context.Context, queue string, r record, sec secret
 
 	head, err := s.receive(ctx, s.remote(r, sec), r.Branch, repo)
 	d.request = deploys.Request{
-		Project: r.Project, User: r.User, UserID: r.UserID, Trigger: app.TriggerGit, Repository: r.URL, Commit: head.Commit,
-		Path: r.Path, Prune: true,
+		Project:    r.Project,
+		User:       r.User,
+		UserID:     r.UserID,
+		Trigger:    app.TriggerGit,
+		Repository: r.URL,
+		Commit:     head.Commit,
+		Path:       r.Path,
+		Prune:      true,
 	}
 	if errors.Is(err, errTooLarge) {
 		d.unusable = err

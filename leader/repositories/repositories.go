@@ -141,7 +141,13 @@ func (s *Set) record(project string) (record, error) {
 
 func (s *Set) status(r record) app.RepositoryStatus {
 	st := app.RepositoryStatus{
-		Repository: r.Repository, User: r.User, DeployKey: r.DeployKey, Commit: r.Commit, Deploy: r.Deploy, Done: r.Done, Error: r.Error,
+		Repository: r.Repository,
+		User:       r.User,
+		DeployKey:  r.DeployKey,
+		Commit:     r.Commit,
+		Deploy:     r.Deploy,
+		Done:       r.Done,
+		Error:      r.Error,
 	}
 	vars, _ := s.cfg.Deployer.Variables(r.Project) // a deploy reports the error
 	st.Variables = redact.HideSecrets(app.Repository{Variables: vars.Env()}).Variables
@@ -171,16 +177,24 @@ func (s *Set) Problems(now time.Time) (all []app.Problem) {
 	for _, st := range s.Repositories() {
 		if st.Problem != "" && !st.ProblemSince.IsZero() && now.Sub(st.ProblemSince) >= problemAfter {
 			all = append(all, app.Problem{
-				What: "can't deploy the project " + st.Project + " from its repository", Error: st.Problem, Since: st.ProblemSince,
-				Project: st.Project, Rule: app.AlertDeploy, Command: "repository sync " + st.Project, Advice: "tries again now",
+				What:    "can't deploy the project " + st.Project + " from its repository",
+				Error:   st.Problem,
+				Since:   st.ProblemSince,
+				Project: st.Project,
+				Rule:    app.AlertDeploy,
+				Command: "repository sync " + st.Project,
+				Advice:  "tries again now",
 			})
 		}
 	}
 
 	for _, project := range s.records.Damaged() {
 		all = append(all, app.Problem{
-			What: "can't deploy the project " + project + " from its repository", Error: "its record in the store is damaged",
-			Project: project, Command: "repository remove " + project, Advice: "deletes the record, so that you can add the repository again",
+			What:    "can't deploy the project " + project + " from its repository",
+			Error:   "its record in the store is damaged",
+			Project: project,
+			Command: "repository remove " + project,
+			Advice:  "deletes the record, so that you can add the repository again",
 		})
 	}
 	return all

@@ -11,7 +11,9 @@ import (
 // ForkSnapshot makes a fork's volume inside the image that its cell has of v. The caller stores the new volume.
 func (k *Keeper) ForkSnapshot(ctx context.Context, v app.StoredVolume, name string, made app.StoredVolume) error {
 	_, err := k.order(ctx, []app.StoredVolume{onCell(v, made.Cell)}, sessions.SnapshotOrder{
-		Action: sessions.ForkSnapshot, Snapshot: app.Snapshot{Name: name}, New: &app.VolumeTransfer{ID: made.ID, Key: made.VolumeKey},
+		Action:   sessions.ForkSnapshot,
+		Snapshot: app.Snapshot{Name: name},
+		New:      &app.VolumeTransfer{ID: made.ID, Key: made.VolumeKey},
 	})
 	return err
 }

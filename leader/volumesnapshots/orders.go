@@ -71,9 +71,10 @@ func (k *Keeper) orderCell(
 ) (answer reply, err error) {
 	o.Volumes = idsOf(volumes)
 	link, err := k.broker.Open(ctx, ctx, sessions.Spec{
-		Actor: app.ActorFromContext(ctx), NoEvents: true,
-		Target:  app.Instance{App: "volume " + volumes[0].VolumeKey.String(), Cell: volumes[0].Cell, Index: app.NoIndex},
-		Request: sessions.Request{Kind: sessions.KindSnapshots, Snapshots: &o},
+		Actor:    app.ActorFromContext(ctx),
+		NoEvents: true,
+		Target:   app.Instance{App: "volume " + volumes[0].VolumeKey.String(), Cell: volumes[0].Cell, Index: app.NoIndex},
+		Request:  sessions.Request{Kind: sessions.KindSnapshots, Snapshots: &o},
 	})
 	if err != nil {
 		return reply{}, err

@@ -321,7 +321,9 @@ func (k *Keeper) CloneSnapshot(ctx context.Context, id, name string, key app.Vol
 	defer unreserve()
 
 	_, err = k.order(ctx, []app.StoredVolume{v}, sessions.SnapshotOrder{
-		Action: sessions.CloneSnapshot, Snapshot: app.Snapshot{Name: name}, New: &app.VolumeTransfer{ID: made.ID, Key: key},
+		Action:   sessions.CloneSnapshot,
+		Snapshot: app.Snapshot{Name: name},
+		New:      &app.VolumeTransfer{ID: made.ID, Key: key},
 	})
 	if err == nil {
 		err = k.volumes.Replace(ctx, "", made, "volume %s was made on cell %s from the snapshot %s of %s", key, v.Cell, name, v.VolumeKey)
@@ -448,7 +450,11 @@ func (k *Keeper) whileHeld(ctx context.Context, group []app.StoredVolume, do fun
 func (k *Keeper) emitEach(ctx context.Context, kind string, group []app.StoredVolume, text string) {
 	for _, v := range group {
 		k.emit(app.Event{
-			Kind: kind, App: v.Owner(), Index: app.NoIndex, Cell: v.Cell, Actor: app.ActorFromContext(ctx),
+			Kind:    kind,
+			App:     v.Owner(),
+			Index:   app.NoIndex,
+			Cell:    v.Cell,
+			Actor:   app.ActorFromContext(ctx),
 			Message: fmt.Sprintf("volume %s %s", v.VolumeKey, text),
 		})
 	}

@@ -14,8 +14,13 @@ func (s *source) id() string { return cmp.Or(s.volumeID, s.Source()) }
 // problem describes the failure of s. A volume and its plan report the same problem, and so share an alert.
 func (s *source) problem(since time.Time) app.Problem {
 	p := app.Problem{
-		What: "can't back up " + s.Source(), Error: app.VolumeBackupPlan{}.WithResult(s.err, since).Error, Since: since,
-		Apps: s.apps, Project: s.Project, Rule: app.AlertBackup, Advice: "tries again now",
+		What:    "can't back up " + s.Source(),
+		Error:   app.VolumeBackupPlan{}.WithResult(s.err, since).Error,
+		Since:   since,
+		Apps:    s.apps,
+		Project: s.Project,
+		Rule:    app.AlertBackup,
+		Advice:  "tries again now",
 		Command: "volume backup " + app.BackupScope{Project: s.Project, Cluster: s.State}.Flag(),
 	}
 	if s.volumeID != "" {

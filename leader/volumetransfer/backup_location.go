@@ -53,8 +53,10 @@ func (b *Backups) watchLocation(ctx context.Context) {
 // missingRepositories returns a single problem for all repositories that have gone from the location, or none.
 func (b *Backups) missingRepositories() []app.Problem {
 	p := app.Problem{
-		What: "can't find the earlier backups", Rule: app.AlertBackup,
-		Command: "volume backups check --cluster", Advice: "looks for them again, and reads them back",
+		What:    "can't find the earlier backups",
+		Rule:    app.AlertBackup,
+		Command: "volume backups check --cluster",
+		Advice:  "looks for them again, and reads them back",
 	}
 
 	var names []string

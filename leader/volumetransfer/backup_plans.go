@@ -104,9 +104,13 @@ func (b *Backups) PlanProblems() (all []app.Problem) {
 	for _, p := range b.scopePlans() {
 		if p.Error != "" {
 			all = append(all, app.Problem{
-				What: "can't back up " + p.BackupScope.String(), Error: p.Error, Since: p.FailingSince, Project: p.Project,
+				What:    "can't back up " + p.BackupScope.String(),
+				Error:   p.Error,
+				Since:   p.FailingSince,
+				Project: p.Project,
 				Rule:    app.AlertBackup,
-				Command: "volume backup " + p.Flag(), Advice: "tries again now",
+				Command: "volume backup " + p.Flag(),
+				Advice:  "tries again now",
 			})
 		}
 	}
@@ -120,9 +124,13 @@ func (b *Backups) Problems() []app.Problem {
 	for _, r := range b.repos.Repositories() {
 		if r.Error != "" {
 			p := app.Problem{
-				What: "can't verify or prune the backups of " + repositoryName(r.Project), Error: r.Error, Since: r.FailingSince,
-				Project: r.Project, Command: "volume backups check --project " + r.Project, Advice: "reads them all again",
-				Rule: app.AlertBackup,
+				What:    "can't verify or prune the backups of " + repositoryName(r.Project),
+				Error:   r.Error,
+				Since:   r.FailingSince,
+				Project: r.Project,
+				Command: "volume backups check --project " + r.Project,
+				Advice:  "reads them all again",
+				Rule:    app.AlertBackup,
 			}
 			if r.Project == "" {
 				p.Command = "volume backups check --cluster"
@@ -133,24 +141,33 @@ func (b *Backups) Problems() []app.Problem {
 
 	for _, name := range b.plans.Damaged() {
 		all = append(all, app.Problem{
-			What: "can't make the planned backups of " + name, Error: "their plan is damaged", Since: b.opened,
-			Command: "volume backup " + name + " --every @daily", Advice: "replaces it", Rule: app.AlertBackup,
+			What:    "can't make the planned backups of " + name,
+			Error:   "their plan is damaged",
+			Since:   b.opened,
+			Command: "volume backup " + name + " --every @daily",
+			Advice:  "replaces it",
+			Rule:    app.AlertBackup,
 		})
 	}
 
 	if began := b.repos.InterruptedChange(); !began.IsZero() {
 		all = append(all, app.Problem{
-			What: "can't tell whether you have the passphrase of the backups", Since: began, Rule: app.AlertBackup,
+			What:    "can't tell whether you have the passphrase of the backups",
+			Since:   began,
+			Rule:    app.AlertBackup,
 			Error:   "a change was interrupted, so either the old or the new one is in use: keep both for now",
-			Command: "volume backups passphrase --change --passphrase-file FILE", Advice: "finishes the change, with the new one in FILE",
+			Command: "volume backups passphrase --change --passphrase-file FILE",
+			Advice:  "finishes the change, with the new one in FILE",
 		})
 	}
 
 	if !b.repos.HasPassphrase() && b.vc.volumes.HasBackupPlans() { // see archiveAsPlanned
 		all = append(all, app.Problem{
-			What: "can't encrypt planned backups", Since: b.opened,
+			What:    "can't encrypt planned backups",
+			Since:   b.opened,
 			Error:   "there is no passphrase yet, so they are whole archives, and pause apps until they are written",
-			Command: "volume backups passphrase", Advice: "sets one",
+			Command: "volume backups passphrase",
+			Advice:  "sets one",
 		})
 	}
 	return all
@@ -365,7 +382,11 @@ func (b *Backups) runPlan(ctx context.Context, kind, project string, o app.Backu
 			}
 			b.cfg.Log.Error("a planned backup failed", "of", what, "err", s.err)
 			b.cfg.Emit(app.Event{
-				Kind: app.EventVolumeBackupFailed, App: s.Volume.App, Index: s.Volume.Index, Cell: s.Cell, Message: fmt.Sprintf("%s: %v", what, s.err),
+				Kind:    app.EventVolumeBackupFailed,
+				App:     s.Volume.App,
+				Index:   s.Volume.Index,
+				Cell:    s.Cell,
+				Message: fmt.Sprintf("%s: %v", what, s.err),
 			})
 		}
 	}

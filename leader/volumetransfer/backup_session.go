@@ -259,7 +259,9 @@ func (b *Backups) holdAll(ctx context.Context, ids []string, why string) (releas
 
 func (b *Backups) openSession(ctx context.Context, cell string, r sessions.Request) (*exec.Session, error) {
 	return b.vc.broker.Open(ctx, ctx, sessions.Spec{
-		Actor: app.ActorFromContext(ctx), NoEvents: true, Request: r,
-		Target: app.Instance{App: "volumes of " + r.Backup.Project, Cell: cell, Index: app.NoIndex},
+		Actor:    app.ActorFromContext(ctx),
+		NoEvents: true,
+		Request:  r,
+		Target:   app.Instance{App: "volumes of " + r.Backup.Project, Cell: cell, Index: app.NoIndex},
 	})
 }

@@ -152,8 +152,16 @@ func (d *endDetector) Read(p []byte) (int, error) {
 
 func plainHeader(h *tar.Header) *tar.Header {
 	plain := &tar.Header{
-		Format: tar.FormatPAX, Typeflag: h.Typeflag, Name: h.Name, Linkname: h.Linkname, Size: h.Size,
-		Mode: h.Mode, Uid: h.Uid, Gid: h.Gid, ModTime: h.ModTime, PAXRecords: map[string]string{},
+		Format:     tar.FormatPAX,
+		Typeflag:   h.Typeflag,
+		Name:       h.Name,
+		Linkname:   h.Linkname,
+		Size:       h.Size,
+		Mode:       h.Mode,
+		Uid:        h.Uid,
+		Gid:        h.Gid,
+		ModTime:    h.ModTime,
+		PAXRecords: map[string]string{},
 	}
 	if h.Typeflag == tar.TypeGNUSparse { // the reader fills in the holes, and the cell makes them again
 		plain.Typeflag = tar.TypeReg

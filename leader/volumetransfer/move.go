@@ -121,9 +121,10 @@ func (vc Copier) open(ctx context.Context, v app.StoredVolume, kind sessions.Kin
 	t.ID = v.ID
 	t.Key = v.VolumeKey
 	return vc.broker.Open(ctx, ctx, sessions.Spec{
-		Actor: app.ActorFromContext(ctx), NoEvents: true,
-		Target:  app.Instance{App: "volume " + v.VolumeKey.String(), Cell: v.Cell, Index: app.NoIndex},
-		Request: sessions.Request{Kind: kind, Volume: &t},
+		Actor:    app.ActorFromContext(ctx),
+		NoEvents: true,
+		Target:   app.Instance{App: "volume " + v.VolumeKey.String(), Cell: v.Cell, Index: app.NoIndex},
+		Request:  sessions.Request{Kind: kind, Volume: &t},
 	})
 }
 

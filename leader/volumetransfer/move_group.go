@@ -216,9 +216,10 @@ func (vc Copier) syncCopy(
 	}
 
 	link, err := vc.broker.Open(ctx, ctx, sessions.Spec{
-		Actor: app.ActorFromContext(ctx), NoEvents: true,
-		Target:  app.Instance{App: "volume " + v.VolumeKey.String(), Cell: v.Cell, Index: app.NoIndex},
-		Request: sessions.Request{Kind: sessions.KindSyncVolumes, Sync: &order},
+		Actor:    app.ActorFromContext(ctx),
+		NoEvents: true,
+		Target:   app.Instance{App: "volume " + v.VolumeKey.String(), Cell: v.Cell, Index: app.NoIndex},
+		Request:  sessions.Request{Kind: sessions.KindSyncVolumes, Sync: &order},
 	})
 	if err != nil {
 		return "", 0, err

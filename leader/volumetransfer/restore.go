@@ -258,10 +258,14 @@ func (b *Backups) receive(
 	defer access.Close()
 
 	link, err := b.openSession(access.Context(), v.Cell, sessions.Request{
-		Kind: sessions.KindRestore, Volume: &app.VolumeTransfer{ID: v.ID, Key: v.VolumeKey, Bytes: backup.Bytes},
+		Kind:   sessions.KindRestore,
+		Volume: &app.VolumeTransfer{ID: v.ID, Key: v.VolumeKey, Bytes: backup.Bytes},
 		Backup: &sessions.BackupOrder{
-			Project: backup.Project, Password: access.Password, Snapshot: backup.Snapshot, AsImage: b.vc.volumes.RestoresAsImage(v),
-			ForFork: forFork,
+			Project:  backup.Project,
+			Password: access.Password,
+			Snapshot: backup.Snapshot,
+			AsImage:  b.vc.volumes.RestoresAsImage(v),
+			ForFork:  forFork,
 		},
 	})
 	if err != nil {

@@ -43,8 +43,13 @@ func (d *Log) add(at time.Time, text string) {
 	d.mu.Lock()
 	d.seq++
 	d.lines = append(d.lines, app.LogLine{
-		App: app.DebugLogApp, GUID: d.guid, Seq: d.seq, At: at, Stream: app.Platform,
-		Source: d.node, Text: text[:min(len(text), app.MaxLogPieceBytes)],
+		App:    app.DebugLogApp,
+		GUID:   d.guid,
+		Seq:    d.seq,
+		At:     at,
+		Stream: app.Platform,
+		Source: d.node,
+		Text:   text[:min(len(text), app.MaxLogPieceBytes)],
 	})
 	if len(d.lines) > maxLines {
 		d.lines = slices.Delete(d.lines, 0, len(d.lines)-maxLines)

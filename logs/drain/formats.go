@@ -37,8 +37,13 @@ func encodeJSON(lines []app.LogLine) ([]byte, error) {
 }
 
 // otlpFormat is OTLP/HTTP with protobuf. A 500 of the collector means that it will never take the lines.
-var otlpFormat = httpFormat{contentType: "application/x-protobuf", compressed: true,
-	encode: encodeOTLP, refused: refusedByOTLP, refusals: []int{http.StatusInternalServerError}}
+var otlpFormat = httpFormat{
+	contentType: "application/x-protobuf",
+	compressed:  true,
+	encode:      encodeOTLP,
+	refused:     refusedByOTLP,
+	refusals:    []int{http.StatusInternalServerError},
+}
 
 func encodeOTLP(lines []app.LogLine) ([]byte, error) {
 	req := &collector.ExportLogsServiceRequest{}
@@ -51,16 +56,24 @@ func encodeOTLP(lines []app.LogLine) ([]byte, error) {
 			to = &otlp.ScopeLogs{Scope: &common.InstrumentationScope{Name: "lattice"}}
 			byOrigin[origin{l.App, l.GUID}] = to
 			req.ResourceLogs = append(req.ResourceLogs,
-				&otlp.ResourceLogs{ScopeLogs: []*otlp.ScopeLogs{to}, Resource: &resource.Resource{Attributes: []*common.KeyValue{
-					attribute("service.name", name), attribute("service.namespace", project), attribute("service.instance.id", l.GUID),
-					{Key: "lattice.instance", Value: &common.AnyValue{Value: &common.AnyValue_IntValue{IntValue: int64(l.Index)}}},
-				}}})
+				&otlp.ResourceLogs{
+					ScopeLogs: []*otlp.ScopeLogs{to},
+					Resource: &resource.Resource{Attributes: []*common.KeyValue{
+						attribute("service.name", name), attribute("service.namespace", project), attribute("service.instance.id", l.GUID),
+						{Key: "lattice.instance", Value: &common.AnyValue{Value: &common.AnyValue_IntValue{IntValue: int64(l.Index)}}},
+					}},
+				})
 		}
 
 		at := uint64(l.At.UnixNano())
 		r := &otlp.LogRecord{
-			TimeUnixNano: at, ObservedTimeUnixNano: at, Body: textValue(l.Text),
-			Attributes: []*common.KeyValue{attribute("log.record.uid", fmt.Sprintf("%s-%d", l.GUID, l.Seq)), attribute("lattice.source", l.Source)},
+			TimeUnixNano:         at,
+			ObservedTimeUnixNano: at,
+			Body:                 textValue(l.Text),
+			Attributes: []*common.KeyValue{
+				attribute("log.record.uid", fmt.Sprintf("%s-%d", l.GUID, l.Seq)),
+				attribute("lattice.source", l.Source),
+			},
 		}
 		if s := streamName(l.Stream); s != "" {
 			r.Attributes = append(r.Attributes, attribute("log.iostream", s))

@@ -294,7 +294,11 @@ func (d *Set) Work() []app.Work {
 	var all []app.Work
 	for _, s := range d.store.LogDrains() {
 		all = append(all, app.Work{
-			Kind: app.WorkLogDrain, Name: s.Name, Project: app.ProjectOf(s.Name), Owner: s.Owner, NeedsAdmin: !s.Restricted,
+			Kind:       app.WorkLogDrain,
+			Name:       s.Name,
+			Project:    app.ProjectOf(s.Name),
+			Owner:      s.Owner,
+			NeedsAdmin: !s.Restricted,
 		})
 	}
 	return all

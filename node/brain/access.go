@@ -18,7 +18,13 @@ func Access(c config.BrainConfig) (Ready, error) {
 		return Ready{}, err
 	}
 	return Ready{
-		LocalAPI: a.LocalAPI, API: a.API, CA: a.CA, Token: a.Token, Domain: a.Domain, Address: joinAddress(a.Host, a.Port), DataDir: c.DataDir,
+		LocalAPI: a.LocalAPI,
+		API:      a.API,
+		CA:       a.CA,
+		Token:    a.Token,
+		Domain:   a.Domain,
+		Address:  joinAddress(a.Host, a.Port),
+		DataDir:  c.DataDir,
 	}, nil
 }
 
@@ -38,10 +44,16 @@ func localAddress(addr net.Addr) string {
 func (b *brain) readyInfo(ctx context.Context) Ready {
 	j := b.credentials.Get()
 	r := Ready{
-		Roles: "brain", API: "https://" + b.apiAddress(), CA: j.CA,
-		Domain: j.Domain, RouterURL: b.ingress.HTTPURL(j.Domain), Note: b.ingress.Note,
-		Address: joinAddress(b.members.Host().String(), strconv.Itoa(run.Port(b.apiLn))), DataDir: b.cfg.DataDir,
-		CloudFoundry: b.cfg.CloudFoundry, Firewall: b.firewall.Wait(ctx),
+		Roles:        "brain",
+		API:          "https://" + b.apiAddress(),
+		CA:           j.CA,
+		Domain:       j.Domain,
+		RouterURL:    b.ingress.HTTPURL(j.Domain),
+		Note:         b.ingress.Note,
+		Address:      joinAddress(b.members.Host().String(), strconv.Itoa(run.Port(b.apiLn))),
+		DataDir:      b.cfg.DataDir,
+		CloudFoundry: b.cfg.CloudFoundry,
+		Firewall:     b.firewall.Wait(ctx),
 	}
 
 	if b.localCell != "" {

@@ -27,8 +27,11 @@ func (c routersAPI) ShareACME(ctx context.Context, cell string, r wire.ACMEReque
 
 func (b *brain) dns01Config(c config.RouterConfig) dns01.Config {
 	return dns01.Config{
-		Provider: c.ACMEDNS, Credentials: c.ACMEDNSCredentials, Resolver: c.ACMEDNSResolver,
-		Allowed: func(name string) bool { return b.ingress.NeedsCertificate(name) }, Log: b.log.With("part", "certificates"),
+		Provider:    c.ACMEDNS,
+		Credentials: c.ACMEDNSCredentials,
+		Resolver:    c.ACMEDNSResolver,
+		Allowed:     func(name string) bool { return b.ingress.NeedsCertificate(name) },
+		Log:         b.log.With("part", "certificates"),
 	}
 }
 
@@ -44,7 +47,10 @@ func (b *brain) dns01Problems() []app.Problem {
 	cfg, _ := b.shared.own.WithClusterOptions(settings.Cluster) // the leader reports invalid options
 	if err := b.dns01Config(cfg.Router).Check(); err != nil {
 		return []app.Problem{{
-			What: "can't use the DNS provider for certificates", Error: err.Error(), Since: b.opened, Rule: app.AlertCertificate,
+			What:   "can't use the DNS provider for certificates",
+			Error:  err.Error(),
+			Since:  b.opened,
+			Rule:   app.AlertCertificate,
 			Advice: "put the files that --acme-dns and --acme-dns-credentials name on every brain",
 		}}
 	}

@@ -16,8 +16,16 @@ import (
 // openAlerts loads the alerts and their receivers.
 func (l *leader) openAlerts() (err error) {
 	l.alerts, err = alerts.Open(alerts.Config{
-		Store: l.store, Term: l.store.Term(), Key: l.store.SecretsKey(), Leader: l.node, Cluster: l.cfg.Domain,
-		Observe: l.observe, Dialer: l.receiverDialer, Emit: l.journal.Emit, Log: l.log.With("part", "alerts"), Speed: l.cfg.AlertSpeed,
+		Store:   l.store,
+		Term:    l.store.Term(),
+		Key:     l.store.SecretsKey(),
+		Leader:  l.node,
+		Cluster: l.cfg.Domain,
+		Observe: l.observe,
+		Dialer:  l.receiverDialer,
+		Emit:    l.journal.Emit,
+		Log:     l.log.With("part", "alerts"),
+		Speed:   l.cfg.AlertSpeed,
 	})
 	return err
 }
@@ -27,8 +35,14 @@ func (l *leader) openAlerts() (err error) {
 func (l *leader) observe() alertrules.Input {
 	forks := l.sched.Forks()
 	in := alertrules.Input{
-		Now: time.Now(), Cells: l.sched.Cells(), Apps: l.sched.Statuses(), Tasks: l.sched.Tasks(), Volumes: l.sched.Volumes().List(),
-		Deploys: l.deploys.Deploys(""), Problems: doctorAPI{l}.Problems(), Requests: l.history.FailedRequests(explain.ErrorWindow),
+		Now:      time.Now(),
+		Cells:    l.sched.Cells(),
+		Apps:     l.sched.Statuses(),
+		Tasks:    l.sched.Tasks(),
+		Volumes:  l.sched.Volumes().List(),
+		Deploys:  l.deploys.Deploys(""),
+		Problems: doctorAPI{l}.Problems(),
+		Requests: l.history.FailedRequests(explain.ErrorWindow),
 		Findings: map[string][]app.Finding{l.node: append(doctor.BrainHost(l.cfg.DataDir), l.checkCertificates()...)},
 	}
 	in.Forks = doctor.ForksAmong(append(forks, l.sched.Forks()...)) // one may have come or gone meanwhile
@@ -80,7 +94,10 @@ func (l *leader) receiverDialer(r app.AlertReceiver) egress.Dialer {
 	if r.User == "" {
 		return egress.Dialer{Net: l.cfg.Net}
 	}
-	return egress.Dialer{Net: l.cfg.Net, Check: func(protocol string, to netip.AddrPort) error {
-		return l.checkDestination(l.sched.Project(r.Project), protocol, to)
-	}}
+	return egress.Dialer{
+		Net: l.cfg.Net,
+		Check: func(protocol string, to netip.AddrPort) error {
+			return l.checkDestination(l.sched.Project(r.Project), protocol, to)
+		},
+	}
 }

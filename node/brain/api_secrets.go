@@ -69,8 +69,14 @@ func (s secretsAPI) ServiceContent(name string) ([]byte, error) {
 
 func (l *leader) openServices() (err error) {
 	l.services, err = databases.Open(databases.Config{
-		Store: l.store, StoreID: l.store.ID(), Scheduler: l.sched, Images: l.images, Secrets: secretsAPI{l.sched, l.store.SecretsKey(), l},
-		Sessions: execAPI{l.broker, l}, CheckEntry: l.checkEntry, Log: l.log.With("part", "services"),
+		Store:      l.store,
+		StoreID:    l.store.ID(),
+		Scheduler:  l.sched,
+		Images:     l.images,
+		Secrets:    secretsAPI{l.sched, l.store.SecretsKey(), l},
+		Sessions:   execAPI{l.broker, l},
+		CheckEntry: l.checkEntry,
+		Log:        l.log.With("part", "services"),
 	})
 	return err
 }

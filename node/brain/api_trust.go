@@ -106,8 +106,14 @@ func (t trustAPI) RenewExpiredCertificate(cell string, r api.LateRenewal) ([]byt
 		return nil, err
 	}
 
-	l.journal.Emit(app.Event{Kind: app.EventCellRenewed, Cell: cell, Actor: "cell " + cell, Index: app.NoIndex, Message: fmt.Sprintf(
-		"from %s, with the key of a certificate whose end date is %s UTC", r.RemoteAddr, last.NotAfter.UTC().Format(time.DateTime))})
+	l.journal.Emit(app.Event{
+		Kind:  app.EventCellRenewed,
+		Cell:  cell,
+		Actor: "cell " + cell,
+		Index: app.NoIndex,
+		Message: fmt.Sprintf(
+			"from %s, with the key of a certificate whose end date is %s UTC", r.RemoteAddr, last.NotAfter.UTC().Format(time.DateTime)),
+	})
 	return cert, nil
 }
 
@@ -138,7 +144,9 @@ func storedMembership(ca *auth.CA, secrets *auth.Secrets, domain string) api.Mem
 	ring := secrets.Keyring()
 	hash := ca.Hash()
 	return api.Membership{
-		Cluster: hex.EncodeToString(hash[:8]), Domain: domain, CA: string(ca.PEM()),
+		Cluster: hex.EncodeToString(hash[:8]),
+		Domain:  domain,
+		CA:      string(ca.PEM()),
 		Keyring: api.Keyring{Revision: ring.Revision, Keys: ring.PrimaryFirst()},
 	}
 }
@@ -193,7 +201,9 @@ func (t trustAPI) CreateJoinToken(r api.JoinTokenRequest) (api.NewJoinToken, err
 		return api.NewJoinToken{}, err
 	}
 	return api.NewJoinToken{
-		JoinTokenStatus: tokenStatus(token), Token: auth.Token{CA: t.l.ca.Hash(), Secret: secret}.Reveal(), CA: string(t.l.ca.PEM()),
+		JoinTokenStatus: tokenStatus(token),
+		Token:           auth.Token{CA: t.l.ca.Hash(), Secret: secret}.Reveal(),
+		CA:              string(t.l.ca.PEM()),
 	}, nil
 }
 
@@ -201,7 +211,14 @@ func (t trustAPI) RevokeJoinToken(id string) error { return t.l.secrets.RevokeTo
 
 func tokenStatus(t auth.JoinToken) api.JoinTokenStatus {
 	return api.JoinTokenStatus{
-		ID: t.ID, State: t.State(time.Now()), CreatedAt: t.Created, ExpiresAt: t.Expires, Uses: t.Uses, Used: t.Used,
-		Cells: append([]string{}, t.Cells...), Brain: t.Brain, Owner: t.Owner,
+		ID:        t.ID,
+		State:     t.State(time.Now()),
+		CreatedAt: t.Created,
+		ExpiresAt: t.Expires,
+		Uses:      t.Uses,
+		Used:      t.Used,
+		Cells:     append([]string{}, t.Cells...),
+		Brain:     t.Brain,
+		Owner:     t.Owner,
 	}
 }

@@ -108,7 +108,10 @@ func (l *leader) newOwners() *owners.Keeper {
 	}
 
 	return &owners.Keeper{
-		Account: l.directory.Account, IsDamaged: l.directory.IsDamaged, Emit: l.journal.Emit, Log: l.log.With("part", "owners"),
+		Account:   l.directory.Account,
+		IsDamaged: l.directory.IsDamaged,
+		Emit:      l.journal.Emit,
+		Log:       l.log.With("part", "owners"),
 		Sources: []owners.Source{
 			{List: l.ssh.keys.Work, Release: removeKey},
 			{List: l.joinTokenWork, Release: func(_ context.Context, w app.Work) error { return l.secrets.RevokeToken(w.Name) }},

@@ -107,9 +107,15 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 
 	failed, log := failures.Watch(log)
 	b := &brain{
-		opened: time.Now().UTC(),
-		cfg:    cfg, dir: filepath.Join(cfg.DataDir, "brain"), localCell: localCell, node: node, version: version, log: log, failures: failed,
-		disk: diskspace.NewKeeper(cfg.ImageDisk),
+		opened:    time.Now().UTC(),
+		cfg:       cfg,
+		dir:       filepath.Join(cfg.DataDir, "brain"),
+		localCell: localCell,
+		node:      node,
+		version:   version,
+		log:       log,
+		failures:  failed,
+		disk:      diskspace.NewKeeper(cfg.ImageDisk),
 	}
 	b.inheritSettings()
 	cfg = b.cfg
@@ -152,8 +158,14 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 	b.peers, b.ingress.MoreMetrics = b.newPeers(), b.writeMetrics
 	b.peers.Mux.HandleFunc("POST "+copyPath, b.serveCopy)
 	if b.quorum, err = quorum.Open(quorum.Config{
-		Dir: b.dir, Name: node, API: b.advertisedAPI, Version: version, Log: log.With("part", "quorum"),
-		Peer: cfg.Peer, Client: b.peers.Client, Unpack: containerd.UnpackEtcd,
+		Dir:     b.dir,
+		Name:    node,
+		API:     b.advertisedAPI,
+		Version: version,
+		Log:     log.With("part", "quorum"),
+		Peer:    cfg.Peer,
+		Client:  b.peers.Client,
+		Unpack:  containerd.UnpackEtcd,
 	}); err != nil {
 		return nil, err
 	}
@@ -163,13 +175,21 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 
 	b.peers.Mux.Handle("POST "+quorum.Path, b.quorum)
 	b.standby = &standby.Copier{
-		Name: node, Logs: b.logs, Events: b.journal, DrainsFile: filepath.Join(b.dir, "log-drains.json"),
-		Brains: b.quorum.Brains, Client: b.peers.Client, Log: log.With("part", "standby"),
+		Name:       node,
+		Logs:       b.logs,
+		Events:     b.journal,
+		DrainsFile: filepath.Join(b.dir, "log-drains.json"),
+		Brains:     b.quorum.Brains,
+		Client:     b.peers.Client,
+		Log:        log.With("part", "standby"),
 	}
 	b.standby.Open(b.peers.Mux)
 	b.history = history.Open(history.Config{
-		File: filepath.Join(b.dir, state.HistoryFile), Name: node, Brains: b.quorum.Brains, Client: b.peers.Client,
-		Log: log.With("part", "history"),
+		File:   filepath.Join(b.dir, state.HistoryFile),
+		Name:   node,
+		Brains: b.quorum.Brains,
+		Client: b.peers.Client,
+		Log:    log.With("part", "history"),
 	})
 	b.peers.Mux.Handle("POST "+history.Path, b.history)
 	b.peers.Mux.HandleFunc(receptorPath, b.servePassedReceptor)
@@ -239,9 +259,16 @@ func (b *brain) openGossip(local *config.CellConfig) error {
 	j := b.credentials.Get()
 	var err error
 	b.members, err = cluster.New(cluster.Config{
-		Name: b.node, Net: b.cfg.Net, Bind: b.cfg.Gossip, ProbeInterval: b.cfg.ProbeInterval,
-		Advertise: b.cfg.Advertise, PeersFile: filepath.Join(b.cfg.DataDir, "peers.json"),
-		Keys: j.Keyring.Keys, Label: j.Cluster, Meta: meta, Log: b.log.With("part", "gossip"),
+		Name:          b.node,
+		Net:           b.cfg.Net,
+		Bind:          b.cfg.Gossip,
+		ProbeInterval: b.cfg.ProbeInterval,
+		Advertise:     b.cfg.Advertise,
+		PeersFile:     filepath.Join(b.cfg.DataDir, "peers.json"),
+		Keys:          j.Keyring.Keys,
+		Label:         j.Cluster,
+		Meta:          meta,
+		Log:           b.log.With("part", "gossip"),
 	})
 	if err == nil && len(j.Gossip) > 0 {
 		b.members.AddSeeds(j.Gossip)

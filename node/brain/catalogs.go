@@ -15,7 +15,10 @@ func (l *leader) openCatalogs() (err error) {
 	}
 
 	l.catalogs, err = catalogs.Open(catalogs.Config{
-		Store: l.store, Scheduler: l.sched, Deploys: l.deploys, Repositories: l.repositories,
+		Store:        l.store,
+		Scheduler:    l.sched,
+		Deploys:      l.deploys,
+		Repositories: l.repositories,
 		RouterURLs: func() (http, https url.URL) {
 			return parse(l.ingress.HTTPURL(l.cfg.Domain)), parse(l.ingress.HTTPSURL(l.cfg.Domain))
 		},

@@ -55,7 +55,9 @@ func (b *brain) serveReceptor(w http.ResponseWriter, r *http.Request, https bool
 	}
 
 	proxy := httputil.ReverseProxy{
-		Transport: b.peers.Client.Transport, FlushInterval: -1, ErrorLog: slog.NewLogLogger(b.log.Handler(), slog.LevelDebug),
+		Transport:     b.peers.Client.Transport,
+		FlushInterval: -1,
+		ErrorLog:      slog.NewLogLogger(b.log.Handler(), slog.LevelDebug),
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.Out.URL = &url.URL{Scheme: "https", Host: to.API, Path: receptorPath}
 			proxybody.Limit(p.Out)

@@ -96,8 +96,10 @@ func (c *cellCheck) open(ctx context.Context, broker *exec.Broker) (err error) {
 	defer cancel()
 
 	c.session, err = broker.Open(setup, ctx, sessions.Spec{
-		Actor: "doctor on " + c.Cell, Target: app.Instance{Cell: c.Cell}, NoEvents: true,
-		Request: sessions.Request{Kind: sessions.KindCheckConnections},
+		Actor:    "doctor on " + c.Cell,
+		Target:   app.Instance{Cell: c.Cell},
+		NoEvents: true,
+		Request:  sessions.Request{Kind: sessions.KindCheckConnections},
 	})
 	if err != nil {
 		return err

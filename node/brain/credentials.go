@@ -96,8 +96,12 @@ func (b *brain) enroll(ca *auth.CA, secrets *auth.Secrets, domain string) (*auth
 
 	hash := ca.Hash()
 	return auth.NewCredentials(auth.CredentialsFile{
-		URL: "https://" + b.apiAddress(), CAHash: hex.EncodeToString(hash[:]), Cell: b.node,
-		Certificate: string(cert), Key: string(key), Membership: storedMembership(ca, secrets, domain),
+		URL:         "https://" + b.apiAddress(),
+		CAHash:      hex.EncodeToString(hash[:]),
+		Cell:        b.node,
+		Certificate: string(cert),
+		Key:         string(key),
+		Membership:  storedMembership(ca, secrets, domain),
 	})
 }
 

@@ -16,11 +16,22 @@ import (
 // openDeploys loads the deploys that the brain has run for users. serveAPI lets new deploys run.
 func (l *leader) openDeploys() (err error) {
 	l.deploys, err = deploys.Open(deploys.Config{
-		Dir: filepath.Join(l.cfg.DataDir, "deploys"), Disk: l.disk, Store: l.store, Apps: appsAPI{l.sched, l}, Snapshots: l.snapshots,
-		Term: l.store.Term(), Scheduler: l.sched, Registry: l.images.Registry, CheckApp: l.checkRestore, CheckSecret: l.checkSecretUsers,
-		Caller: l.deployCaller, Users: l.directory.Users, Emit: l.journal.Emit, Log: l.log.With("part", "deploys"),
-		DomainURL:  l.domainURL,
-		Operations: l.operations,
+		Dir:         filepath.Join(l.cfg.DataDir, "deploys"),
+		Disk:        l.disk,
+		Store:       l.store,
+		Apps:        appsAPI{l.sched, l},
+		Snapshots:   l.snapshots,
+		Term:        l.store.Term(),
+		Scheduler:   l.sched,
+		Registry:    l.images.Registry,
+		CheckApp:    l.checkRestore,
+		CheckSecret: l.checkSecretUsers,
+		Caller:      l.deployCaller,
+		Users:       l.directory.Users,
+		Emit:        l.journal.Emit,
+		Log:         l.log.With("part", "deploys"),
+		DomainURL:   l.domainURL,
+		Operations:  l.operations,
 		WithEngine: func(ctx context.Context, who app.Principal, use func(*apply.Engine) error) error {
 			return l.forks.WithEngine(ctx, who, use)
 		},

@@ -88,13 +88,16 @@ func (l *leader) senderDialer(name string, restricted bool) egress.Dialer {
 		return egress.Dialer{Net: l.cfg.Net}
 	}
 	project := app.ProjectOf(name)
-	return egress.Dialer{Net: l.cfg.Net, Check: func(protocol string, to netip.AddrPort) error {
-		p := l.sched.Project(project)
-		if err := p.Check(app.PermissionHostNetwork, "the brain's network"); err != nil {
-			return err
-		}
-		return l.checkDestination(p, protocol, to)
-	}}
+	return egress.Dialer{
+		Net: l.cfg.Net,
+		Check: func(protocol string, to netip.AddrPort) error {
+			p := l.sched.Project(project)
+			if err := p.Check(app.PermissionHostNetwork, "the brain's network"); err != nil {
+				return err
+			}
+			return l.checkDestination(p, protocol, to)
+		},
+	}
 }
 
 const nfsPort = 2049

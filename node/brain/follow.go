@@ -15,8 +15,14 @@ import (
 // followTags updates the apps that follow their images until ctx is done.
 func (l *leader) followTags(ctx context.Context) error {
 	f := follow.Follower{
-		Scheduler: l.sched, Images: l.images, Emit: l.journal.Emit, Log: l.log.With("part", "follow"),
-		Deploys: l.deploys.Deploys, Release: l.releaseUpdate, Rehearse: l.rehearseUpdate, Rights: l.followRights,
+		Scheduler: l.sched,
+		Images:    l.images,
+		Emit:      l.journal.Emit,
+		Log:       l.log.With("part", "follow"),
+		Deploys:   l.deploys.Deploys,
+		Release:   l.releaseUpdate,
+		Rehearse:  l.rehearseUpdate,
+		Rights:    l.followRights,
 	}
 	return f.Run(ctx)
 }
@@ -29,7 +35,12 @@ func (l *leader) releaseUpdate(ctx context.Context, a *app.App, v app.ImageVersi
 
 func updateRequest(who app.Principal, a *app.App, v app.ImageVersion) deploys.Request {
 	return deploys.Request{
-		Project: app.ProjectOf(a.Name), Name: a.ApplySet, User: who.Name, UserID: who.ID, Trigger: app.TriggerUpdate, Subject: v.String(),
+		Project: app.ProjectOf(a.Name),
+		Name:    a.ApplySet,
+		User:    who.Name,
+		UserID:  who.ID,
+		Trigger: app.TriggerUpdate,
+		Subject: v.String(),
 	}
 }
 

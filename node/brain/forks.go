@@ -12,11 +12,26 @@ import (
 
 func (l *leader) openForks() (err error) {
 	l.forks, err = forks.Open(forks.Config{
-		Store: l.store, StoreID: l.store.ID(), SecretsKey: l.store.SecretsKey(), Index: l.directory.Forks,
-		Scheduler: l.sched, Apps: appsAPI{l.sched, l}, Secrets: secretsAPI{l.sched, l.store.SecretsKey(), l}, Sessions: execAPI{l.broker, l},
-		Images: l.images, Deploys: l.deploys, Services: l.services, Data: l.backups, CheckUnused: l.checkForkName, Purge: l.purgeFork,
-		CheckPreviews: l.checkPreviews, Accounts: l.directory.Accounts, Operations: l.operations,
-		ForgetLogs: func(name string) { l.logs.Forget(name) }, Emit: l.journal.Emit, Log: l.log.With("part", "forks"),
+		Store:         l.store,
+		StoreID:       l.store.ID(),
+		SecretsKey:    l.store.SecretsKey(),
+		Index:         l.directory.Forks,
+		Scheduler:     l.sched,
+		Apps:          appsAPI{l.sched, l},
+		Secrets:       secretsAPI{l.sched, l.store.SecretsKey(), l},
+		Sessions:      execAPI{l.broker, l},
+		Images:        l.images,
+		Deploys:       l.deploys,
+		Services:      l.services,
+		Data:          l.backups,
+		CheckUnused:   l.checkForkName,
+		Purge:         l.purgeFork,
+		CheckPreviews: l.checkPreviews,
+		Accounts:      l.directory.Accounts,
+		Operations:    l.operations,
+		ForgetLogs:    func(name string) { l.logs.Forget(name) },
+		Emit:          l.journal.Emit,
+		Log:           l.log.With("part", "forks"),
 	})
 	return err
 }

@@ -137,8 +137,12 @@ func join(ctx context.Context, cfg config.BrainConfig, localCell, version string
 	}
 
 	return true, saveJoin(cfg.Common, token, reply, auth.CredentialsFile{
-		URL: "https://" + cfg.Join, CAHash: hex.EncodeToString(token.CA[:]), Cell: r.Cell,
-		Certificate: reply.Certificate, Key: string(key), Membership: reply.Membership,
+		URL:         "https://" + cfg.Join,
+		CAHash:      hex.EncodeToString(token.CA[:]),
+		Cell:        r.Cell,
+		Certificate: reply.Certificate,
+		Key:         string(key),
+		Membership:  reply.Membership,
 	}, log)
 }
 
@@ -190,7 +194,11 @@ func (b *brain) checkJoined(ctx context.Context) (settled bool, problem error) {
 	}
 
 	c, err := client.New(client.Config{
-		URL: "https://" + b.apiAddress(), Token: access.Token, CA: access.CA, Timeout: rejoinTimeout, Net: b.cfg.Net,
+		URL:     "https://" + b.apiAddress(),
+		Token:   access.Token,
+		CA:      access.CA,
+		Timeout: rejoinTimeout,
+		Net:     b.cfg.Net,
 	})
 	if err != nil {
 		return false, err
@@ -225,7 +233,11 @@ func askToJoin(
 	ctx context.Context, cfg config.BrainConfig, token auth.Token, r api.BrainJoinRequest, timeout time.Duration, log *slog.Logger,
 ) (api.BrainJoinResponse, error) {
 	c, err := client.New(client.Config{
-		URL: "https://" + cfg.Join, Token: string(token.Secret), CAHash: hex.EncodeToString(token.CA[:]), Timeout: timeout, Net: cfg.Net,
+		URL:     "https://" + cfg.Join,
+		Token:   string(token.Secret),
+		CAHash:  hex.EncodeToString(token.CA[:]),
+		Timeout: timeout,
+		Net:     cfg.Net,
 	})
 	if err != nil {
 		return api.BrainJoinResponse{}, err

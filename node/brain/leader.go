@@ -119,7 +119,11 @@ type leader struct {
 // store, also if there is an error.
 func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 	l := &leader{
-		brain: b, store: s, routers: tracker.NewRouters(), tunnels: tracker.NewTunnels(b.node, time.Now()), routesReady: make(chan struct{}),
+		brain:       b,
+		store:       s,
+		routers:     tracker.NewRouters(),
+		tunnels:     tracker.NewTunnels(b.node, time.Now()),
+		routesReady: make(chan struct{}),
 	}
 	defer func() {
 		if err != nil {
@@ -149,8 +153,14 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 	}
 
 	l.sched, err = scheduler.New(scheduler.Config{
-		Store: l.store, Members: l.cellsForPlans, Domain: cfg.Domain, ReservedHosts: []string{cfg.Dashboard(), l.receptorHost()},
-		RestartGrace: restartGrace, MachineRuns: l.machineRuns, SeenDead: l.seenDead, Log: log.With("part", "scheduler"),
+		Store:             l.store,
+		Members:           l.cellsForPlans,
+		Domain:            cfg.Domain,
+		ReservedHosts:     []string{cfg.Dashboard(), l.receptorHost()},
+		RestartGrace:      restartGrace,
+		MachineRuns:       l.machineRuns,
+		SeenDead:          l.seenDead,
+		Log:               log.With("part", "scheduler"),
 		RebalanceNewCells: cfg.Rebalance,
 		Brains:            l.brainsForPlans,
 		OnlyBrain:         l.onlyBrain,
@@ -163,11 +173,16 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 		Placement:         placement.Options{Pack: cfg.Pack, MaxStarts: cfg.MaxStarts, MaxStartsPerCell: cfg.MaxStartsPerCell},
 		Overcommit:        cfg.Overcommit,
 		OpenRequests:      l.openRequests,
-		FirstTCPPort:      cfg.Router.FirstTCPPort, LastTCPPort: cfg.Router.LastTCPPort,
-		ReservedPorts: l.reservedPorts, RouterPorts: l.routerPorts, PortsInUse: l.portsInUse, LacksAddress: l.lacksAddress,
-		NetworkRange: networkRange, NeedsHostPorts: func(cell string) (needs, certain bool) { return l.tunnels.NeedsHostPorts(cell, time.Now()) },
-		EmitEvent:   l.journal.Emit,
-		TaskDeleted: func(task string) { l.logs.Forget(task) },
+		FirstTCPPort:      cfg.Router.FirstTCPPort,
+		LastTCPPort:       cfg.Router.LastTCPPort,
+		ReservedPorts:     l.reservedPorts,
+		RouterPorts:       l.routerPorts,
+		PortsInUse:        l.portsInUse,
+		LacksAddress:      l.lacksAddress,
+		NetworkRange:      networkRange,
+		NeedsHostPorts:    func(cell string) (needs, certain bool) { return l.tunnels.NeedsHostPorts(cell, time.Now()) },
+		EmitEvent:         l.journal.Emit,
+		TaskDeleted:       func(task string) { l.logs.Forget(task) },
 	})
 	if err != nil {
 		return nil, err
@@ -177,7 +192,10 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 	l.inheritRoutes()
 	l.doubtFormerLeader()
 	l.broker = exec.New(exec.Config{
-		Cells: l.sched.Cells, CellsChanged: l.sched.Changed, Emit: l.journal.Emit, Log: log.With("part", "sessions"),
+		Cells:        l.sched.Cells,
+		CellsChanged: l.sched.Changed,
+		Emit:         l.journal.Emit,
+		Log:          log.With("part", "sessions"),
 	})
 	l.operations, err = operations.Open(operations.Config{Store: l.store, Emit: l.journal.Emit, Log: log.With("part", "operations")})
 	if err != nil {
@@ -315,8 +333,12 @@ func (l *leader) openRegistry(dir string) error {
 
 	l.leaveOut(damaged)
 	l.images, err = images.Open(registry.Config{
-		Net:     l.cfg.Net,
-		Storage: l.imageStorage, Store: l.store, Upstreams: upstreams, Log: l.log.With("part", "registry"), Emit: l.journal.Emit,
+		Net:          l.cfg.Net,
+		Storage:      l.imageStorage,
+		Store:        l.store,
+		Upstreams:    upstreams,
+		Log:          l.log.With("part", "registry"),
+		Emit:         l.journal.Emit,
 		Authenticate: func(r *http.Request) (registry.Caller, error) { return l.directory.RegistryCaller(r, l.sched.Task) },
 		CheckTag:     l.checkTagUsers,
 		CheckDestination: func(project, protocol string, to netip.AddrPort) error {
@@ -355,33 +377,88 @@ func (l *leader) serveAPI(ctx context.Context) error {
 
 	log := l.log.With("part", "api")
 	handler := server.New(l.deploys.Track(server.Config{
-		Snapshots: l.snapshots, Alerts: l.alerts, Repositories: l.repositories, Catalogs: l.catalogs, WriteMetrics: l.writeMetricsFor,
-		Apps: appsAPI{l.sched, l}, Cells: cellsAPI{l.sched, l}, Tasks: tasksAPI{l.sched, l},
-		Volumes: l.sched.Volumes(), VolumeTransfers: l.volumes,
-		Projects: projectsAPI{l.sched, l.images.Registry}, ProjectSummaries: l.projectSummaries,
-		Secrets: secretsAPI{l.sched, l.store.SecretsKey(), l}, Images: l.images, Tags: l.images, Services: l.services,
-		Builds: buildsAPI{l}, Registry: l.images.Registry, Logs: logsAPI{l.logs, l.sched}, LogDrains: l.drains,
-		Enrollment: trustAPI{l}, Auth: l.directory, Store: l.store, CLIDownloads: downloads.New(filepath.Join(l.cfg.DataDir, "clients")),
+		Snapshots:        l.snapshots,
+		Alerts:           l.alerts,
+		Repositories:     l.repositories,
+		Catalogs:         l.catalogs,
+		WriteMetrics:     l.writeMetricsFor,
+		Apps:             appsAPI{l.sched, l},
+		Cells:            cellsAPI{l.sched, l},
+		Tasks:            tasksAPI{l.sched, l},
+		Volumes:          l.sched.Volumes(),
+		VolumeTransfers:  l.volumes,
+		Projects:         projectsAPI{l.sched, l.images.Registry},
+		ProjectSummaries: l.projectSummaries,
+		Secrets:          secretsAPI{l.sched, l.store.SecretsKey(), l},
+		Images:           l.images,
+		Tags:             l.images,
+		Services:         l.services,
+		Builds:           buildsAPI{l},
+		Registry:         l.images.Registry,
+		Logs:             logsAPI{l.logs, l.sched},
+		LogDrains:        l.drains,
+		Enrollment:       trustAPI{l},
+		Auth:             l.directory,
+		Store:            l.store,
+		CLIDownloads:     downloads.New(filepath.Join(l.cfg.DataDir, "clients")),
 		Info: api.Info{
-			Version: l.version, Domain: l.cfg.Domain, RouterURL: l.ingress.HTTPURL(l.cfg.Domain), HTTPSURL: l.ingress.HTTPSURL(l.cfg.Domain),
-			AppsCA: string(l.appsCA.PEM()), Cluster: l.store.ID(), SSH: l.sshInfo(), ReservedPorts: l.reservedPorts(), RouterPorts: l.routerPorts(),
-			APIURL: l.publicAPIURL(), RouterAddresses: l.routerAddresses(),
+			Version:         l.version,
+			Domain:          l.cfg.Domain,
+			RouterURL:       l.ingress.HTTPURL(l.cfg.Domain),
+			HTTPSURL:        l.ingress.HTTPSURL(l.cfg.Domain),
+			AppsCA:          string(l.appsCA.PEM()),
+			Cluster:         l.store.ID(),
+			SSH:             l.sshInfo(),
+			ReservedPorts:   l.reservedPorts(),
+			RouterPorts:     l.routerPorts(),
+			APIURL:          l.publicAPIURL(),
+			RouterAddresses: l.routerAddresses(),
 		},
-		ExecSessions: execAPI{l.broker, l}, SSHKeys: access.SSHKeys{Keys: l.ssh.keys}, Explainer: explainerAPI{l},
-		Events: l.journal, Routes: routesAPI{l}, CellRouters: routersAPI{l}, Doctor: doctorAPI{l}, Log: log, Done: streams,
-		Brains: brainsAPI{l}, Users: usersAPI{l.directory, l}, Logins: l.logins, MetricsHistory: l.history, Web: web.Handler(),
-		Deploys: l.deploys, VolumeFailovers: l.sched.Volumes(), Backups: l.backups, Uploads: l.pushes, Settings: settingsAPI{l},
-		Forks: l.forks, ForkIndex: l.directory.Forks, Previews: l.previews, Drills: l.drills, OnWrongPassword: l.noteWrongPassword,
-		Operations: l.operations,
+		ExecSessions:    execAPI{l.broker, l},
+		SSHKeys:         access.SSHKeys{Keys: l.ssh.keys},
+		Explainer:       explainerAPI{l},
+		Events:          l.journal,
+		Routes:          routesAPI{l},
+		CellRouters:     routersAPI{l},
+		Doctor:          doctorAPI{l},
+		Log:             log,
+		Done:            streams,
+		Brains:          brainsAPI{l},
+		Users:           usersAPI{l.directory, l},
+		Logins:          l.logins,
+		MetricsHistory:  l.history,
+		Web:             web.Handler(),
+		Deploys:         l.deploys,
+		VolumeFailovers: l.sched.Volumes(),
+		Backups:         l.backups,
+		Uploads:         l.pushes,
+		Settings:        settingsAPI{l},
+		Forks:           l.forks,
+		ForkIndex:       l.directory.Forks,
+		Previews:        l.previews,
+		Drills:          l.drills,
+		OnWrongPassword: l.noteWrongPassword,
+		Operations:      l.operations,
 	}))
 	defer l.serveDeploys(ctx, handler)()
 
 	if l.cfg.CloudFoundry || l.cfg.Receptor {
 		cf, err := cloudfoundry.New(cloudfoundry.Config{
-			API: handler, SSH: l.sshInfo(), Records: l.store, Key: l.store.SecretsKey(), Cluster: l.store.ID(), Log: log,
-			Dir: filepath.Join(l.cfg.DataDir, "brain", "cloudfoundry"), MaxUpload: int64(l.cfg.MaxBuildSourceMB) << 20,
-			Sources: l.images.Registry, Account: l.directory.Account, Emit: l.journal.Emit,
-			Domain: l.cfg.Domain, Builder: l.cfg.CFBuilder, RunImage: l.cfg.CFRunImage, Disk: l.disk,
+			API:       handler,
+			SSH:       l.sshInfo(),
+			Records:   l.store,
+			Key:       l.store.SecretsKey(),
+			Cluster:   l.store.ID(),
+			Log:       log,
+			Dir:       filepath.Join(l.cfg.DataDir, "brain", "cloudfoundry"),
+			MaxUpload: int64(l.cfg.MaxBuildSourceMB) << 20,
+			Sources:   l.images.Registry,
+			Account:   l.directory.Account,
+			Emit:      l.journal.Emit,
+			Domain:    l.cfg.Domain,
+			Builder:   l.cfg.CFBuilder,
+			RunImage:  l.cfg.CFRunImage,
+			Disk:      l.disk,
 		})
 		if err != nil {
 			return err

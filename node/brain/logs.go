@@ -53,11 +53,19 @@ func (b *brain) checkLogs() app.Finding {
 
 	switch {
 	case st.Err != nil:
-		return app.Finding{Check: "logs", State: app.FindingBroken, Fix: "free up space on the brain's disk, or repair it",
-			Message: fmt.Sprintf("new lines wait on the cells, because the brain can't write them: %v", st.Err)}
+		return app.Finding{
+			Check:   "logs",
+			State:   app.FindingBroken,
+			Fix:     "free up space on the brain's disk, or repair it",
+			Message: fmt.Sprintf("new lines wait on the cells, because the brain can't write them: %v", st.Err),
+		}
 	case st.Lost > 0:
-		return app.Finding{Check: "logs", State: app.FindingWarning, Fix: "'ltc logs APP --source LOG' shows how many, and why",
-			Message: fmt.Sprintf("lines of apps were lost %d times since the start", st.Lost)}
+		return app.Finding{
+			Check:   "logs",
+			State:   app.FindingWarning,
+			Fix:     "'ltc logs APP --source LOG' shows how many, and why",
+			Message: fmt.Sprintf("lines of apps were lost %d times since the start", st.Lost),
+		}
 	}
 	return app.Finding{Check: "logs", State: app.FindingOK, Message: "no lines lost since the start"}
 }

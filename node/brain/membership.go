@@ -109,7 +109,8 @@ func (l *leader) joinedCells() (ids []string) {
 // newPresence returns what decides which members are dead.
 func (b *brain) newPresence(members *cluster.Cluster) *cluster.Presence {
 	return &cluster.Presence{
-		Cluster: members, RestartGrace: restartGrace,
+		Cluster:      members,
+		RestartGrace: restartGrace,
 		Brains: func() []app.Brain {
 			all, _ := b.quorum.Brains()
 			return all

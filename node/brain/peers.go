@@ -23,7 +23,11 @@ import (
 // newPeers returns what serves the API and SSH ports, which must be open.
 func (b *brain) newPeers() *peer.Ports {
 	return peer.New(peer.Config{
-		Name: b.node, Net: b.cfg.Net, API: b.apiLn, SSH: b.sshLn, Log: b.log.With("part", "ports"),
+		Name:        b.node,
+		Net:         b.cfg.Net,
+		API:         b.apiLn,
+		SSH:         b.sshLn,
+		Log:         b.log.With("part", "ports"),
 		Brains:      func() ([]app.Brain, <-chan struct{}) { return b.quorum.Brains() },
 		Announced:   b.announcedLeader,
 		TLS:         sync.OnceValues(b.peerTLS),

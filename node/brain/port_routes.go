@@ -100,8 +100,12 @@ func (l *leader) portAddresses(s *app.Status) []app.PortAddress {
 		}
 
 		all = append(all, app.PortAddress{
-			Address: net.JoinHostPort(host, r.ExternalPorts()), Protocol: r.Protocol, SNI: r.SNI, Port: r.Port, Problem: problem,
-			Warning: l.clientAddressWarning(s, r),
+			Address:  net.JoinHostPort(host, r.ExternalPorts()),
+			Protocol: r.Protocol,
+			SNI:      r.SNI,
+			Port:     r.Port,
+			Problem:  problem,
+			Warning:  l.clientAddressWarning(s, r),
 		})
 	}
 

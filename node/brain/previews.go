@@ -11,8 +11,14 @@ import (
 // openPreviews needs l.forks and l.repositories.
 func (l *leader) openPreviews() (err error) {
 	l.previews, err = previews.Open(previews.Config{
-		Store: l.store, Scheduler: l.sched, Forks: l.forks, Deploys: l.deploys, Repositories: l.repositories,
-		Caller: l.directory.Caller, Emit: l.journal.Emit, Log: l.log.With("part", "previews"),
+		Store:        l.store,
+		Scheduler:    l.sched,
+		Forks:        l.forks,
+		Deploys:      l.deploys,
+		Repositories: l.repositories,
+		Caller:       l.directory.Caller,
+		Emit:         l.journal.Emit,
+		Log:          l.log.With("part", "previews"),
 	})
 	return err
 }
@@ -25,8 +31,12 @@ func (l *leader) checkPreviews(who app.Principal, p app.Project, next app.Previe
 // openDrills needs l.forks.
 func (l *leader) openDrills() (err error) {
 	l.drills, err = drills.Open(drills.Config{
-		Store: l.store, Scheduler: l.sched, Forks: l.forks, Index: l.directory.Forks, Backups: l.backups.Status,
-		Log: l.log.With("part", "restore drills"),
+		Store:     l.store,
+		Scheduler: l.sched,
+		Forks:     l.forks,
+		Index:     l.directory.Forks,
+		Backups:   l.backups.Status,
+		Log:       l.log.With("part", "restore drills"),
 	})
 	return err
 }

@@ -89,8 +89,12 @@ func (l *leader) checkLeftOut() []app.Finding {
 	const check = "settings and records"
 	var all []app.Finding
 	for _, p := range l.allLeftOut() {
-		all = append(all, app.Finding{Check: check, State: app.FindingWarning,
-			Message: p + "; everything else is used without it", Fix: "repair it, or delete it if it isn't needed"})
+		all = append(all, app.Finding{
+			Check:   check,
+			State:   app.FindingWarning,
+			Message: p + "; everything else is used without it",
+			Fix:     "repair it, or delete it if it isn't needed",
+		})
 	}
 	if len(all) == 0 {
 		return []app.Finding{{Check: check, State: app.FindingOK, Message: "all can be used"}}

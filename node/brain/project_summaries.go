@@ -14,8 +14,12 @@ import (
 func (l *leader) projectSummaries() (all []api.ProjectSummary) {
 	volumes := l.sched.Volumes()
 	protections := doctor.Protections(doctor.ClusterInput{
-		Now: time.Now(), Cells: l.sched.Cells(), Apps: l.sched.Statuses(), Volumes: volumes.List(),
-		BackupsOn: l.backups.OnBrain(), DirectoryBackups: volumes.LastBackups(),
+		Now:              time.Now(),
+		Cells:            l.sched.Cells(),
+		Apps:             l.sched.Statuses(),
+		Volumes:          volumes.List(),
+		BackupsOn:        l.backups.OnBrain(),
+		DirectoryBackups: volumes.LastBackups(),
 	})
 
 	names := slices.Collect(maps.Keys(protections))

@@ -14,9 +14,15 @@ import (
 // openRepositories loads the repositories that projects are deployed from.
 func (l *leader) openRepositories() (err error) {
 	l.repositories, err = repositories.Open(repositories.Config{
-		Store: l.store, Key: l.store.SecretsKey(), Deployer: l.deploys, Dir: filepath.Join(l.cfg.DataDir, "git-downloads"),
-		Disk: l.disk, HookURL: func() string { return l.ingress.HTTPURL(l.webhookHost()) },
-		User: l.repositoryUser, Account: l.directory.Account, Log: l.log.With("part", "repositories"),
+		Store:    l.store,
+		Key:      l.store.SecretsKey(),
+		Deployer: l.deploys,
+		Dir:      filepath.Join(l.cfg.DataDir, "git-downloads"),
+		Disk:     l.disk,
+		HookURL:  func() string { return l.ingress.HTTPURL(l.webhookHost()) },
+		User:     l.repositoryUser,
+		Account:  l.directory.Account,
+		Log:      l.log.With("part", "repositories"),
 	})
 	return err
 }
@@ -39,13 +45,16 @@ func (l *leader) webhookHost() string {
 // the project's egress rules apply to everybody.
 func (l *leader) repositoryUser(name, project string) (egress.Dialer, string) {
 	who, _ := l.directory.Caller(name)
-	return egress.Dialer{Net: l.cfg.Net, Check: func(protocol string, to netip.AddrPort) error {
-		p := l.rulesForDownloads(project)
-		if !who.IsAdmin() || (p.Egress != nil && !p.Egress.Allows(protocol, to)) {
-			return l.checkDestination(p, protocol, to)
-		}
-		return nil
-	}}, fmt.Sprint(name, " ", who.CredentialsSince.UnixNano())
+	return egress.Dialer{
+		Net: l.cfg.Net,
+		Check: func(protocol string, to netip.AddrPort) error {
+			p := l.rulesForDownloads(project)
+			if !who.IsAdmin() || (p.Egress != nil && !p.Egress.Allows(protocol, to)) {
+				return l.checkDestination(p, protocol, to)
+			}
+			return nil
+		},
+	}, fmt.Sprint(name, " ", who.CredentialsSince.UnixNano())
 }
 
 // editedProjects returns the projects in which names are chosen by a party that is limited to them: an editor, or a commit.

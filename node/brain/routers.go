@@ -114,8 +114,13 @@ func (l *leader) emitUnreachable(from string, to *app.Backend) {
 	if c, closed := l.closedPort(to); closed {
 		why = "because " + c.String()
 	}
-	l.journal.Emit(app.Event{Kind: app.EventInstanceUnreachable, App: to.App, Index: to.Index, GUID: to.Instance,
-		Message: fmt.Sprintf("%s can't connect to it at %s, %s", from, to.Addr, why)})
+	l.journal.Emit(app.Event{
+		Kind:    app.EventInstanceUnreachable,
+		App:     to.App,
+		Index:   to.Index,
+		GUID:    to.Instance,
+		Message: fmt.Sprintf("%s can't connect to it at %s, %s", from, to.Addr, why),
+	})
 }
 
 // closedPort returns the cell's report on a port on which an instance doesn't listen.
@@ -150,10 +155,17 @@ func (b *brain) countsByRouter() map[string]app.RouterStats {
 // openRoutes opens the router, which follows the leader's routes like the router of a cell.
 func (b *brain) openRoutes(n follower) (err error) {
 	b.routes, err = n.OpenRoutes(routesync.Config{
-		Ingress: b.ingress, Domain: b.credentials.Get().Domain, Netd: b.netd, KeyFile: filepath.Join(b.dir, "tunnel-key"),
+		Ingress: b.ingress,
+		Domain:  b.credentials.Get().Domain,
+		Netd:    b.netd,
+		KeyFile: filepath.Join(b.dir, "tunnel-key"),
 		Brain: &routesync.Brain{
-			ACMEDir: b.dir, Certificate: b.appsCertificate, Counts: b.countsByRouter, IsSingle: b.quorum.Single, Leading: b.leading,
-			Report: b.standbyReport,
+			ACMEDir:     b.dir,
+			Certificate: b.appsCertificate,
+			Counts:      b.countsByRouter,
+			IsSingle:    b.quorum.Single,
+			Leading:     b.leading,
+			Report:      b.standbyReport,
 		},
 	})
 	return err

@@ -140,8 +140,14 @@ func (l *leader) sshInfo() *api.SSH {
 func (l *leader) serveSSH(ctx context.Context) error {
 	_, ln := l.peers.Lead()
 	return sshd.New(sshd.Config{
-		HostKey: *l.ssh.hostKey, Keys: l.ssh.keys, UserByToken: l.sshUserByToken, UserByKey: l.directory.SSHUserByKey,
-		FindTarget: l.sshTarget, Open: l.openSSHSession, Git: l.pushes.Serve, Log: l.log.With("part", "ssh"),
+		HostKey:     *l.ssh.hostKey,
+		Keys:        l.ssh.keys,
+		UserByToken: l.sshUserByToken,
+		UserByKey:   l.directory.SSHUserByKey,
+		FindTarget:  l.sshTarget,
+		Open:        l.openSSHSession,
+		Git:         l.pushes.Serve,
+		Log:         l.log.With("part", "ssh"),
 		CheckClient: func(address string) error { return l.checkClient(l.cfg, address) },
 	}).Serve(ctx, ln)
 }

@@ -12,7 +12,9 @@ import (
 // checkTunnel checks that the router of a brain without a cell reaches all cells.
 func (l *leader) checkTunnel(tried doctor.Connections) app.Finding {
 	f := app.Finding{
-		Check: "private network of the brain", State: app.FindingWarning, Fix: "run 'lattice install brain' again, or start the brain as root",
+		Check: "private network of the brain",
+		State: app.FindingWarning,
+		Fix:   "run 'lattice install brain' again, or start the brain as root",
 	}
 	if err := l.routes.Network.TunnelProblem(); err != nil {
 		f.Message = "its router needs ports of the cells, because there is no tunnel: " + err.Error()

@@ -29,7 +29,11 @@ func (l *leader) openBackups() error {
 	}
 
 	l.backups, err = volumetransfer.OpenBackups(volumetransfer.BackupConfig{
-		Copier: l.volumes, Repositories: repositories, Store: l.store, Emit: l.journal.Emit, Log: log,
+		Copier:          l.volumes,
+		Repositories:    repositories,
+		Store:           l.store,
+		Emit:            l.journal.Emit,
+		Log:             log,
 		Operations:      l.operations,
 		ResolveLocation: l.resolveBackupLocation,
 		WriteState: func(ctx context.Context, w io.Writer) ([]string, error) {
@@ -42,7 +46,11 @@ func (l *leader) openBackups() error {
 // resolveBackupLocation implements volumetransfer.BackupConfig.ResolveLocation.
 func (l *leader) resolveBackupLocation(r api.BackupLocationRequest) (volumebackup.Config, func() error, error) {
 	options := backup.LocationOptions(volumebackup.Config{
-		Location: r.Location, S3Endpoint: r.S3Endpoint, S3Credentials: r.S3Credentials, SFTPKey: r.SFTPKey, SFTPKnownHosts: r.SFTPKnownHosts,
+		Location:       r.Location,
+		S3Endpoint:     r.S3Endpoint,
+		S3Credentials:  r.S3Credentials,
+		SFTPKey:        r.SFTPKey,
+		SFTPKnownHosts: r.SFTPKnownHosts,
 	})
 	given := maps.Clone(options)
 	maps.DeleteFunc(given, func(_, value string) bool { return value == "" })
@@ -60,7 +68,8 @@ func (l *leader) checkVolumeBackups() []app.Finding {
 		return nil
 	}
 	return []app.Finding{{
-		Check: "volume backups", State: app.FindingWarning,
+		Check: "volume backups",
+		State: app.FindingWarning,
 		Message: fmt.Sprintf("each backup is only in %s on the brain that was the leader when it was made, and only the leader's are listed",
 			l.backups.Status().Location),
 		Fix: "move them to S3, SFTP or a network file system with 'ltc volume backups location LOCATION'",

@@ -10,8 +10,13 @@ import (
 
 func (c *Cell) backupWorker() *backup.Worker {
 	cfg := backup.Config{
-		Cell: c.cfg.ID, Dir: filepath.Join(c.dir("volumes"), ".backups"), Volumes: c.volumes, Agent: c.agent, Disk: c.disk,
-		Log: c.log.With("part", "backups"), NFS: c.volumes,
+		Cell:         c.cfg.ID,
+		Dir:          filepath.Join(c.dir("volumes"), ".backups"),
+		Volumes:      c.volumes,
+		Agent:        c.agent,
+		Disk:         c.disk,
+		Log:          c.log.With("part", "backups"),
+		NFS:          c.volumes,
 		OpenHostPath: func(path string) (*os.File, error) { return containerd.OpenHostPath(path, c.hostResources()) },
 	}
 	if c.grants != nil {

@@ -164,21 +164,48 @@ func (c *Cell) Connect(s *auth.Credentials, url string, members *cluster.Cluster
 
 	c.openLeases()
 	c.agent = agent.New(agent.Config{
-		Leases: c.leases, Gates: c.net, Sleeper: c.sleeper, Traffic: c.traffic,
-		ID: c.cfg.ID, Dir: c.dir("instances"), Runtime: c.runtime, Network: c.net, Volumes: c.volumes,
-		SecretDir: c.dir("secrets"), SecretKey: key, Problems: c.problems, Host: func() string { return members.Host().String() },
-		Brain:    supportedBrain{c.client, c.members},
-		LogEvent: c.events.Event, LastLogSeq: c.lastLogSeq, HostStatus: c.hostStatus, HostResources: c.hostResources,
-		Images: c.runtime, ImageAge: c.cfg.ImageAge, Disk: c.disk, Memory: c.memory, SetDraining: c.routes.SetDraining,
-		OnChange: c.routes.InstancesChanged.Notify, PrivateNetwork: c.routes.Network, Log: c.log.With("part", "agent"),
+		Leases:          c.leases,
+		Gates:           c.net,
+		Sleeper:         c.sleeper,
+		Traffic:         c.traffic,
+		ID:              c.cfg.ID,
+		Dir:             c.dir("instances"),
+		Runtime:         c.runtime,
+		Network:         c.net,
+		Volumes:         c.volumes,
+		SecretDir:       c.dir("secrets"),
+		SecretKey:       key,
+		Problems:        c.problems,
+		Host:            func() string { return members.Host().String() },
+		Brain:           supportedBrain{c.client, c.members},
+		LogEvent:        c.events.Event,
+		LastLogSeq:      c.lastLogSeq,
+		HostStatus:      c.hostStatus,
+		HostResources:   c.hostResources,
+		Images:          c.runtime,
+		ImageAge:        c.cfg.ImageAge,
+		Disk:            c.disk,
+		Memory:          c.memory,
+		SetDraining:     c.routes.SetDraining,
+		OnChange:        c.routes.InstancesChanged.Notify,
+		PrivateNetwork:  c.routes.Network,
+		Log:             c.log.With("part", "agent"),
 		Dial:            c.dialProbe,
 		DescribeVolumes: func(all []app.ReportedVolume) { c.copies.Describe(all) },
 	})
 
 	c.agent.HoldStopped(context.Background())
 	c.copies = replication.New(replication.Config{
-		Cell: c.cfg.ID, Volumes: c.volumes, Users: c.agent, Peers: c.peers, Server: c.peerServer, Dir: c.dir("volumes"), Disk: c.disk,
-		Interval: c.cfg.CopyInterval, OnChange: c.agent.ReportSoon, Log: c.log.With("part", "copies"),
+		Cell:     c.cfg.ID,
+		Volumes:  c.volumes,
+		Users:    c.agent,
+		Peers:    c.peers,
+		Server:   c.peerServer,
+		Dir:      c.dir("volumes"),
+		Disk:     c.disk,
+		Interval: c.cfg.CopyInterval,
+		OnChange: c.agent.ReportSoon,
+		Log:      c.log.With("part", "copies"),
 	})
 	return nil
 }
@@ -238,16 +265,27 @@ func (c *Cell) AddParts(g *run.Group, accessLog logship.Sink) {
 	g.Add("copies", c.runCopies)
 
 	g.Add("sessions", exec.New(exec.Config{
-		Cell: c.cfg.ID, Brain: c.client, Runtime: c.runtime, Network: c.net, Volumes: c.agent, Stopped: c.agent, Copies: c.copies,
+		Cell:    c.cfg.ID,
+		Brain:   c.client,
+		Runtime: c.runtime,
+		Network: c.net,
+		Volumes: c.agent,
+		Stopped: c.agent,
+		Copies:  c.copies,
 		Backups: c.backupWorker(),
 		Log:     c.log.With("part", "sessions"),
 
-		Snapshots: c.agent, Sleepers: c.agent,
+		Snapshots: c.agent,
+		Sleepers:  c.agent,
 	}).Run)
 
 	g.Add("welcome", c.undrainOnStart)
 	g.Add("log shipper", (&logship.Shipper{
-		Root: c.dir("logs"), Sink: c.Logs(), Live: c.liveLogs, Watch: c.watchLogs, Log: c.log.With("part", "logs"),
+		Root:  c.dir("logs"),
+		Sink:  c.Logs(),
+		Live:  c.liveLogs,
+		Watch: c.watchLogs,
+		Log:   c.log.With("part", "logs"),
 	}).Run)
 }
 

@@ -144,7 +144,12 @@ func removeContainers(ctx context.Context, cfg config.Common, log *slog.Logger, 
 	defer net.Close()
 
 	rt, err := containerd.Open(ctx, containerd.Config{
-		Root: filepath.Join(dir, "containerd"), State: cfg.StateDir, Bin: bin, LogRoot: filepath.Join(dir, "logs"), Network: net, Log: log,
+		Root:    filepath.Join(dir, "containerd"),
+		State:   cfg.StateDir,
+		Bin:     bin,
+		LogRoot: filepath.Join(dir, "logs"),
+		Network: net,
+		Log:     log,
 	})
 	if err != nil {
 		return err

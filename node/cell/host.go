@@ -107,17 +107,28 @@ func Containerd(
 	}
 
 	net, err := network.Open(network.Config{
-		Name: installationID(cfg.Common), Dir: dir(cfg.Common, "network"), Log: log.With("part", "network"),
+		Name: installationID(cfg.Common),
+		Dir:  dir(cfg.Common, "network"),
+		Log:  log.With("part", "network"),
 	})
 	if err != nil {
 		return Host{}, err
 	}
 
 	rt, err := containerd.Open(ctx, containerd.Config{
-		Root: dir(cfg.Common, "containerd"), State: cfg.StateDir, Bin: bin, LogRoot: dir(cfg.Common, "logs"), Network: net,
-		Address: cfg.Containerd, Registry: registry, BuildCacheMB: cfg.BuildCacheMB, Disk: disk,
-		MemoryMB: min(cfg.MemoryMB, cfg.MaxMemoryMB),
-		Bundled:  BundledImages(), OpenGranted: issuer.Open, Log: log.With("part", "containerd"),
+		Root:         dir(cfg.Common, "containerd"),
+		State:        cfg.StateDir,
+		Bin:          bin,
+		LogRoot:      dir(cfg.Common, "logs"),
+		Network:      net,
+		Address:      cfg.Containerd,
+		Registry:     registry,
+		BuildCacheMB: cfg.BuildCacheMB,
+		Disk:         disk,
+		MemoryMB:     min(cfg.MemoryMB, cfg.MaxMemoryMB),
+		Bundled:      BundledImages(),
+		OpenGranted:  issuer.Open,
+		Log:          log.With("part", "containerd"),
 	})
 	if err != nil {
 		return Host{}, errors.Join(err, net.Close())
@@ -125,9 +136,20 @@ func Containerd(
 
 	issuer.CanMapOwners = rt.CanMapOwners
 	return Host{
-		Runtime: rt, Network: net, Devices: containerd.Devices, FollowResolvers: rt.FollowResolvers,
-		Grants: issuer, Sleeper: rt, Traffic: net, Warnings: runtimeWarnings(rt), Memory: containersMemory(rt),
-		Netd: &control.Process{Program: filepath.Join(bin, "lattice-netd"), Dir: netdDir(cfg.Common), Log: log.With("part", "private network")},
+		Runtime:         rt,
+		Network:         net,
+		Devices:         containerd.Devices,
+		FollowResolvers: rt.FollowResolvers,
+		Grants:          issuer,
+		Sleeper:         rt,
+		Traffic:         net,
+		Warnings:        runtimeWarnings(rt),
+		Memory:          containersMemory(rt),
+		Netd: &control.Process{
+			Program: filepath.Join(bin, "lattice-netd"),
+			Dir:     netdDir(cfg.Common),
+			Log:     log.With("part", "private network"),
+		},
 	}, nil
 }
 

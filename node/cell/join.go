@@ -174,9 +174,16 @@ func (c *Cell) openGossip(s *auth.Credentials) (*cluster.Cluster, error) {
 	}
 
 	members, err := cluster.New(cluster.Config{
-		Name: c.cfg.ID, Net: c.cfg.Net, Bind: c.cfg.Gossip, ProbeInterval: c.cfg.ProbeInterval,
-		Advertise: advertise, PeersFile: filepath.Join(c.cfg.DataDir, "peers.json"),
-		Keys: j.Keyring.Keys, Label: j.Cluster, Meta: Meta(c.cfg, c.version), Log: c.log.With("part", "gossip"),
+		Name:          c.cfg.ID,
+		Net:           c.cfg.Net,
+		Bind:          c.cfg.Gossip,
+		ProbeInterval: c.cfg.ProbeInterval,
+		Advertise:     advertise,
+		PeersFile:     filepath.Join(c.cfg.DataDir, "peers.json"),
+		Keys:          j.Keyring.Keys,
+		Label:         j.Cluster,
+		Meta:          Meta(c.cfg, c.version),
+		Log:           c.log.With("part", "gossip"),
 		Holder: func(ctx context.Context) string {
 			now := s.Get()
 			if fetchMembership(ctx, c.cfg.Net, s, &now) != nil {
@@ -203,9 +210,15 @@ func (c *Cell) openGossip(s *auth.Credentials) (*cluster.Cluster, error) {
 // Meta describes a cell to the other nodes.
 func Meta(c config.CellConfig, version string) cluster.Meta {
 	return cluster.Meta{
-		Cell: c.ID, Zone: c.Zone, Labels: c.Labels, Version: version, Router: c.Router != nil, AllowsPrivileged: c.AllowPrivileged,
-		Platform: c.Platform, PeerPort: peerPort(c),
-		Capacity: app.Resources{MemoryMB: c.MemoryMB, DiskMB: c.DiskMB, Containers: c.MaxContainers, CPUMilli: 1000 * c.CPUs},
+		Cell:             c.ID,
+		Zone:             c.Zone,
+		Labels:           c.Labels,
+		Version:          version,
+		Router:           c.Router != nil,
+		AllowsPrivileged: c.AllowPrivileged,
+		Platform:         c.Platform,
+		PeerPort:         peerPort(c),
+		Capacity:         app.Resources{MemoryMB: c.MemoryMB, DiskMB: c.DiskMB, Containers: c.MaxContainers, CPUMilli: 1000 * c.CPUs},
 	}
 }
 
@@ -227,8 +240,13 @@ func Joined(ctx context.Context, c config.Common, token config.Secret) (bool, er
 // fetchMembership sets j.Membership to what the brain at j.URL says now.
 func fetchMembership(ctx context.Context, network netstack.Network, s *auth.Credentials, j *auth.CredentialsFile) error {
 	brain, err := client.New(client.Config{
-		URL: j.URL, Brains: j.Brains, CAHash: j.CAHash, Certificate: s.Certificate, Timeout: joinTimeout, Net: network,
-		Fence: client.NewFence(j.Superseded, func([]string) {}), // the cell's own client saves them
+		URL:         j.URL,
+		Brains:      j.Brains,
+		CAHash:      j.CAHash,
+		Certificate: s.Certificate,
+		Timeout:     joinTimeout,
+		Net:         network,
+		Fence:       client.NewFence(j.Superseded, func([]string) {}), // the cell's own client saves them
 	})
 	if err != nil {
 		return err

@@ -32,7 +32,9 @@ func (c *Cell) registryClient() (*url.URL, http.RoundTripper) {
 // peerTLS returns what this cell needs to authenticate other cells.
 func (c *Cell) peerTLS() layerpeer.PeerTLS {
 	return layerpeer.PeerTLS{
-		CA: func() string { return c.credentials.Get().CA }, Certificate: c.credentials.Certificate, CellID: auth.CellOf,
+		CA:          func() string { return c.credentials.Get().CA },
+		Certificate: c.credentials.Certificate,
+		CellID:      auth.CellOf,
 		IsMember: func(id string) bool {
 			return slices.ContainsFunc(c.members.Members(), func(m cluster.Member) bool { return m.Meta.Cell == id })
 		},
@@ -88,8 +90,11 @@ func (c *Cell) listenLayers() (err error) {
 // serveLayers answers other cells.
 func (c *Cell) serveLayers(ctx context.Context) error {
 	srv := &http.Server{
-		Handler: c.peerServer, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10,
-		ErrorLog: slog.NewLogLogger(c.log.With("part", "layers").Handler(), slog.LevelDebug),
+		Handler:           c.peerServer,
+		ReadHeaderTimeout: 10 * time.Second,
+		IdleTimeout:       time.Minute,
+		MaxHeaderBytes:    16 << 10,
+		ErrorLog:          slog.NewLogLogger(c.log.With("part", "layers").Handler(), slog.LevelDebug),
 	}
 	return run.HTTP(tls.NewListener(tlsbuffer.NewListener(c.layersLn, srv), c.peerServer.TLSConfig()), srv, run.DrainTimeout)(ctx)
 }

@@ -20,9 +20,14 @@ const lastRoundTimeout = 30 * time.Second
 // openLeases loads the cell's leases, and grants some to other cells.
 func (c *Cell) openLeases() {
 	c.leases = lease.Open(lease.Config{
-		Cell: c.cfg.ID, File: c.dir("leases.json"), Peers: c.peers, Log: c.log.With("part", "leases"), Changed: c.reportSoon,
-		Duration: c.cfg.LeaseDuration, Now: c.uptime,
-		Enforce: func() (map[string]bool, error) { return c.agent.EnforceLeases() },
+		Cell:     c.cfg.ID,
+		File:     c.dir("leases.json"),
+		Peers:    c.peers,
+		Log:      c.log.With("part", "leases"),
+		Changed:  c.reportSoon,
+		Duration: c.cfg.LeaseDuration,
+		Now:      c.uptime,
+		Enforce:  func() (map[string]bool, error) { return c.agent.EnforceLeases() },
 		InSync: func(id string, epoch uint64, maxLag time.Duration) app.InSyncCopies {
 			return c.copies.InSync(id, epoch, maxLag)
 		},

@@ -72,8 +72,13 @@ func (c *Link) connect(
 	c.members = members
 	j := s.Get()
 	c.client, err = client.New(client.Config{
-		URL: url, Brains: j.Brains, OnBrains: c.rememberBrains, CAHash: j.CAHash, Certificate: s.Certificate, Fence: newFence(s, c.log),
-		Net: c.cfg.Net,
+		URL:         url,
+		Brains:      j.Brains,
+		OnBrains:    c.rememberBrains,
+		CAHash:      j.CAHash,
+		Certificate: s.Certificate,
+		Fence:       newFence(s, c.log),
+		Net:         c.cfg.Net,
 	})
 	if err != nil {
 		return err

@@ -102,10 +102,14 @@ func (r *reader) brain(common Common) BrainConfig {
 		Receptor:         r.boolean("receptor"),
 		MaxBuildSourceMB: r.number("max-build-source-mb", 1<<20),
 
-		LogRetention: r.duration("log-retention", time.Hour, 10*365*24*time.Hour),
-		LogAppMB:     r.numberFrom("log-app-mb", 1, math.MaxInt32), LogTotalMB: r.numberFrom("log-total-mb", 1, math.MaxInt32),
-		VolumeBackups: r.text("volume-backups"), S3Endpoint: r.text("s3-endpoint"), S3Credentials: r.text("s3-credentials"),
-		SFTPKey: r.text("sftp-key"), SFTPKnownHosts: r.text("sftp-known-hosts"),
+		LogRetention:   r.duration("log-retention", time.Hour, 10*365*24*time.Hour),
+		LogAppMB:       r.numberFrom("log-app-mb", 1, math.MaxInt32),
+		LogTotalMB:     r.numberFrom("log-total-mb", 1, math.MaxInt32),
+		VolumeBackups:  r.text("volume-backups"),
+		S3Endpoint:     r.text("s3-endpoint"),
+		S3Credentials:  r.text("s3-credentials"),
+		SFTPKey:        r.text("sftp-key"),
+		SFTPKnownHosts: r.text("sftp-known-hosts"),
 	}
 
 	b.LogTotalMB = r.diskShare("log-total-mb", b.LogTotalMB, common.DataDir, 5)

@@ -53,44 +53,132 @@ func routerOptions() []option {
 	const roles = roleAll
 	return []option{
 		{key: "http", roles: roles, defaultValue: "", defaultText: ":80 if available, otherwise :8080", usage: "serve HTTP on `[IP]:PORT`"},
-		{key: "https", roles: roles, defaultValue: "",
-			defaultText: ":443 or :8443 if available, otherwise off", usage: "serve HTTPS on `[IP]:PORT`, or off"},
-		{key: "floating-address", roles: roles, defaultValue: []string(nil), usage: "a free `IP` address in this machine's subnet, " +
-			"held by one of the live routers that have this option, so that DNS needs only one record; may be repeated"},
-		{key: "tls-cert", roles: roles, defaultValue: []string(nil),
-			usage: "`file` with a certificate chain; may be repeated, each with its own --tls-key"},
+		{
+			key:          "https",
+			roles:        roles,
+			defaultValue: "",
+			defaultText:  ":443 or :8443 if available, otherwise off",
+			usage:        "serve HTTPS on `[IP]:PORT`, or off",
+		},
+		{
+			key:          "floating-address",
+			roles:        roles,
+			defaultValue: []string(nil),
+			usage: "a free `IP` address in this machine's subnet, " +
+				"held by one of the live routers that have this option, so that DNS needs only one record; may be repeated",
+		},
+		{
+			key:          "tls-cert",
+			roles:        roles,
+			defaultValue: []string(nil),
+			usage:        "`file` with a certificate chain; may be repeated, each with its own --tls-key",
+		},
 		{key: "tls-key", roles: roles, defaultValue: []string(nil), usage: "`file` with the private key of the corresponding --tls-cert"},
-		{key: "tls-dir", roles: roles, defaultValue: "", defaultText: "none", usage: "`directory` with certificates, " +
-			"as NAME.crt and NAME.key or as NAME/fullchain.pem and NAME/privkey.pem; changes are picked up automatically"},
-		{key: "acme-url", roles: roles, defaultValue: "", defaultText: "no ACME", usage: "`URL` of an ACME directory that issues certificates " +
-			"for hosts with a route, such as https://acme-v02.api.letsencrypt.org/directory; by setting it you accept its terms of service"},
+		{
+			key:          "tls-dir",
+			roles:        roles,
+			defaultValue: "",
+			defaultText:  "none",
+			usage: "`directory` with certificates, " +
+				"as NAME.crt and NAME.key or as NAME/fullchain.pem and NAME/privkey.pem; changes are picked up automatically",
+		},
+		{
+			key:          "acme-url",
+			roles:        roles,
+			defaultValue: "",
+			defaultText:  "no ACME",
+			usage: "`URL` of an ACME directory that issues certificates " +
+				"for hosts with a route, such as https://acme-v02.api.letsencrypt.org/directory; by setting it you accept its terms of service",
+		},
 		{key: "acme-email", roles: roles, defaultValue: "", defaultText: "none", usage: "contact email `address` for the ACME directory"},
-		{key: "acme-ca", roles: roles, defaultValue: "", defaultText: "the host's CAs",
-			usage: "`file` with the CA certificates to trust when connecting to the ACME directory"},
-		{key: "acme-dns", roles: roles, defaultValue: "", defaultText: "none", usage: "get certificates, also wildcards, by a DNS record " +
-			"at this `provider`, so that the CA doesn't have to reach the router: cloudflare, rfc2136://SERVER[:PORT] or exec:/PATH/TO/PROGRAM"},
-		{key: "acme-dns-credentials", roles: roleBrain | roleUp, defaultValue: "", defaultText: "none",
-			usage: "`file` with Cloudflare's API token, the TSIG key, or NAME=VALUE lines for the program's environment"},
-		{key: "acme-dns-resolver", roles: roleBrain | roleUp, defaultValue: "", defaultText: "the host's",
-			usage: "`IP[:PORT]` of a name server that sees your zones as the internet does"},
-		{key: "trusted-proxies", roles: roles, defaultValue: []string(nil), usage: "`network` of the proxies or load balancers in front " +
-			"of the router, such as 10.0.0.0/8; only their forwarding headers, such as X-Forwarded-For, reach apps; may be repeated"},
-		{key: "proxy-protocol", roles: roles, defaultValue: false,
-			usage: "expect a PROXY protocol header (version 1 or 2) on connections from trusted proxies, or on all connections if there are none"},
-		{key: "max-connections", roles: roles, defaultValue: 0, defaultText: "4096 for each GiB of memory, at most 50000",
-			usage: "maximum `number` of connections that the router keeps open"},
-		{key: "max-client-connections", roles: roles, defaultValue: 0, defaultText: "a quarter of all, at most 4096",
-			usage: "maximum `number` of connections from one IPv4 address or IPv6 /64, other than a trusted proxy"},
-		{key: "tcp-ports", roles: roleBrain | roleUp, defaultValue: "20000-20999",
-			usage: "port `range` for TCP and UDP routes that don't choose a port"},
+		{
+			key:          "acme-ca",
+			roles:        roles,
+			defaultValue: "",
+			defaultText:  "the host's CAs",
+			usage:        "`file` with the CA certificates to trust when connecting to the ACME directory",
+		},
+		{
+			key:          "acme-dns",
+			roles:        roles,
+			defaultValue: "",
+			defaultText:  "none",
+			usage: "get certificates, also wildcards, by a DNS record " +
+				"at this `provider`, so that the CA doesn't have to reach the router: cloudflare, rfc2136://SERVER[:PORT] or exec:/PATH/TO/PROGRAM",
+		},
+		{
+			key:          "acme-dns-credentials",
+			roles:        roleBrain | roleUp,
+			defaultValue: "",
+			defaultText:  "none",
+			usage:        "`file` with Cloudflare's API token, the TSIG key, or NAME=VALUE lines for the program's environment",
+		},
+		{
+			key:          "acme-dns-resolver",
+			roles:        roleBrain | roleUp,
+			defaultValue: "",
+			defaultText:  "the host's",
+			usage:        "`IP[:PORT]` of a name server that sees your zones as the internet does",
+		},
+		{
+			key:          "trusted-proxies",
+			roles:        roles,
+			defaultValue: []string(nil),
+			usage: "`network` of the proxies or load balancers in front " +
+				"of the router, such as 10.0.0.0/8; only their forwarding headers, such as X-Forwarded-For, reach apps; may be repeated",
+		},
+		{
+			key:          "proxy-protocol",
+			roles:        roles,
+			defaultValue: false,
+			usage: "expect a PROXY protocol header (version 1 or 2) on connections from trusted proxies, " +
+				"or on all connections if there are none",
+		},
+		{
+			key:          "max-connections",
+			roles:        roles,
+			defaultValue: 0,
+			defaultText:  "4096 for each GiB of memory, at most 50000",
+			usage:        "maximum `number` of connections that the router keeps open",
+		},
+		{
+			key:          "max-client-connections",
+			roles:        roles,
+			defaultValue: 0,
+			defaultText:  "a quarter of all, at most 4096",
+			usage:        "maximum `number` of connections from one IPv4 address or IPv6 /64, other than a trusted proxy",
+		},
+		{
+			key:          "tcp-ports",
+			roles:        roleBrain | roleUp,
+			defaultValue: "20000-20999",
+			usage:        "port `range` for TCP and UDP routes that don't choose a port",
+		},
 		{key: "access-log", roles: roles, defaultValue: true, usage: "write each request to its app's log"},
-		{key: "access-log-format", roles: roles, defaultValue: "", defaultText: "Lattice's own format", usage: "access log `format`: " +
-			"json, combined, or a template with {client} {method} {host} {target} {proto} {code} {sent} {took} {index} " +
-			"{addr} {referer} {agent} {forwarded_for} {request_id} {time}, and for TCP and UDP routes {received} {failure}"},
-		{key: "error-pages", roles: roles, defaultValue: "", defaultText: "plain text", usage: "`directory` with custom error pages, " +
-			"named 503.html, 5xx.html or error.html; they can contain {status} {reason} {cause} {request_id}"},
-		{key: "metrics", roles: roles, defaultValue: "", defaultText: "no metrics",
-			usage: "serve Prometheus metrics on `[IP]:PORT` at /metrics, without authentication"},
+		{
+			key:          "access-log-format",
+			roles:        roles,
+			defaultValue: "",
+			defaultText:  "Lattice's own format",
+			usage: "access log `format`: " +
+				"json, combined, or a template with {client} {method} {host} {target} {proto} {code} {sent} {took} {index} " +
+				"{addr} {referer} {agent} {forwarded_for} {request_id} {time}, and for TCP and UDP routes {received} {failure}",
+		},
+		{
+			key:          "error-pages",
+			roles:        roles,
+			defaultValue: "",
+			defaultText:  "plain text",
+			usage: "`directory` with custom error pages, " +
+				"named 503.html, 5xx.html or error.html; they can contain {status} {reason} {cause} {request_id}",
+		},
+		{
+			key:          "metrics",
+			roles:        roles,
+			defaultValue: "",
+			defaultText:  "no metrics",
+			usage:        "serve Prometheus metrics on `[IP]:PORT` at /metrics, without authentication",
+		},
 	}
 }
 
@@ -98,12 +186,14 @@ func (r *reader) router() RouterConfig {
 	c := RouterConfig{
 		HTTP:           r.listenAddr("http", true),
 		CertificateDir: r.dir("tls-dir"),
-		ACMEURL:        r.text("acme-url"), ACMEEmail: r.text("acme-email"), ACMERoots: r.dir("acme-ca"),
-		ProxyProtocol: r.boolean("proxy-protocol"),
-		AccessLog:     r.boolean("access-log"),
-		AccessFormat:  r.text("access-log-format"),
-		MetricsAddr:   r.listenAddr("metrics", true),
-		ErrorPages:    r.dir("error-pages"),
+		ACMEURL:        r.text("acme-url"),
+		ACMEEmail:      r.text("acme-email"),
+		ACMERoots:      r.dir("acme-ca"),
+		ProxyProtocol:  r.boolean("proxy-protocol"),
+		AccessLog:      r.boolean("access-log"),
+		AccessFormat:   r.text("access-log-format"),
+		MetricsAddr:    r.listenAddr("metrics", true),
+		ErrorPages:     r.dir("error-pages"),
 
 		MaxConnections:       r.number("max-connections", 10_000_000),
 		MaxClientConnections: r.number("max-client-connections", 10_000_000),

@@ -69,17 +69,26 @@ func newACMEIssuer(cfg ACME, log *slog.Logger) *acmeIssuer {
 	quiet := zap.NewNop() // logEvent logs what matters
 	i.cache = certmagic.NewCache(certmagic.CacheOptions{
 		GetConfigForCert: func(certmagic.Certificate) (*certmagic.Config, error) { return i.config, nil },
-		Capacity:         maxKeyPairs, Logger: quiet,
+		Capacity:         maxKeyPairs,
+		Logger:           quiet,
 	})
 
 	i.config = certmagic.New(i.cache, certmagic.Config{
-		Storage: i.storage, DisableStorageCheck: true, Logger: quiet, OnEvent: i.logEvent,
-		OnDemand: &certmagic.OnDemandConfig{DecisionFunc: i.allowIssue},
-		OCSP:     certmagic.OCSPConfig{DisableStapling: true},
+		Storage:             i.storage,
+		DisableStorageCheck: true,
+		Logger:              quiet,
+		OnEvent:             i.logEvent,
+		OnDemand:            &certmagic.OnDemandConfig{DecisionFunc: i.allowIssue},
+		OCSP:                certmagic.OCSPConfig{DisableStapling: true},
 	})
 	template := certmagic.ACMEIssuer{
-		CA: cfg.URL, Email: cfg.Email, Agreed: true, TrustedRoots: cfg.Roots, Logger: quiet,
-		AltHTTPPort: cfg.HTTPPort, AltTLSALPNPort: cfg.HTTPSPort,
+		CA:             cfg.URL,
+		Email:          cfg.Email,
+		Agreed:         true,
+		TrustedRoots:   cfg.Roots,
+		Logger:         quiet,
+		AltHTTPPort:    cfg.HTTPPort,
+		AltTLSALPNPort: cfg.HTTPSPort,
 	}
 	i.issuer = certmagic.NewACMEIssuer(i.config, template)
 	i.config.Issuers = []certmagic.Issuer{i.issuer}

@@ -47,8 +47,12 @@ type sharedStorage struct {
 
 func newSharedStorage(dir string, exchange ExchangeFunc, log *slog.Logger) *sharedStorage {
 	return &sharedStorage{
-		FileStorage: &certmagic.FileStorage{Path: dir}, exchange: exchange, log: log,
-		lookups: make(chan struct{}, maxLookups), writing: map[string]bool{}, renewed: map[string]func(){},
+		FileStorage: &certmagic.FileStorage{Path: dir},
+		exchange:    exchange,
+		log:         log,
+		lookups:     make(chan struct{}, maxLookups),
+		writing:     map[string]bool{},
+		renewed:     map[string]func(){},
 	}
 }
 

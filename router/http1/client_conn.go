@@ -304,7 +304,9 @@ func (l *eventLoop) rejectHead(c *clientConn, err error) {
 	case err == message.ErrIncomplete:
 		c.req = message.Head{} // it still holds the head of the previous request
 		errResp = router.ErrorResponse{
-			Status: http.StatusRequestHeaderFieldsTooLarge, Cause: "header_too_large", Message: "the request header is larger than 64 KiB",
+			Status:  http.StatusRequestHeaderFieldsTooLarge,
+			Cause:   "header_too_large",
+			Message: "the request header is larger than 64 KiB",
 		}
 	case errors.Is(err, message.ErrTransferEncoding):
 		errResp.Status = http.StatusNotImplemented

@@ -15,8 +15,11 @@ import (
 // routeRequest finds the route of the current request.
 func (c *clientConn) routeRequest() *router.ErrorResponse {
 	if string(c.req.Method) == "CONNECT" {
-		return &router.ErrorResponse{Status: http.StatusBadRequest, Cause: "connect_refused",
-			Message: "CONNECT is not supported: the router does not open tunnels to other hosts"}
+		return &router.ErrorResponse{
+			Status:  http.StatusBadRequest,
+			Cause:   "connect_refused",
+			Message: "CONNECT is not supported: the router does not open tunnels to other hosts",
+		}
 	}
 	if errResp := c.normalizeTarget(); errResp != nil {
 		return errResp
@@ -27,7 +30,10 @@ func (c *clientConn) routeRequest() *router.ErrorResponse {
 
 	path, _, _ := bytes.Cut(c.req.Target, []byte("?"))
 	target := router.Target{
-		HTTPS: c.server.scheme == "https", Host: unsafeString(c.req.Host), Path: unsafeString(path), RawPath: unsafeString(path),
+		HTTPS:   c.server.scheme == "https",
+		Host:    unsafeString(c.req.Host),
+		Path:    unsafeString(path),
+		RawPath: unsafeString(path),
 	}
 	target.Method = unsafeString(c.req.Method)
 	target.Local = c.local
@@ -36,7 +42,9 @@ func (c *clientConn) routeRequest() *router.ErrorResponse {
 		plain, err := url.PathUnescape(string(path))
 		if err != nil {
 			return &router.ErrorResponse{
-				Status: http.StatusBadRequest, Cause: "bad_request", Message: "the request path has a % that is not followed by two hexadecimal digits",
+				Status:  http.StatusBadRequest,
+				Cause:   "bad_request",
+				Message: "the request path has a % that is not followed by two hexadecimal digits",
 			}
 		}
 		target.Path = plain
@@ -50,7 +58,9 @@ func (c *clientConn) routeRequest() *router.ErrorResponse {
 	if e := c.req.Get(message.Expect); e != nil && c.req.Minor == 1 {
 		if !message.EqualFold(e.Value, "100-continue") {
 			return &router.ErrorResponse{
-				Status: http.StatusExpectationFailed, Cause: "bad_request", Message: "the only supported expectation is 100-continue",
+				Status:  http.StatusExpectationFailed,
+				Cause:   "bad_request",
+				Message: "the only supported expectation is 100-continue",
 			}
 		}
 		c.body.expectContinue = c.req.HasBody()
@@ -83,7 +93,9 @@ func (c *clientConn) normalizeTarget() *router.ErrorResponse {
 	}
 
 	return &router.ErrorResponse{
-		Status: http.StatusBadRequest, Cause: "bad_request", Message: "the request target is neither a path nor a URL",
+		Status:  http.StatusBadRequest,
+		Cause:   "bad_request",
+		Message: "the request target is neither a path nor a URL",
 	}
 }
 

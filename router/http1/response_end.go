@@ -89,7 +89,9 @@ func (l *eventLoop) startTunnel(c *clientConn, res *message.Head, early []byte) 
 		l.closeUpstream(c)
 		l.respondError(c,
 			&router.ErrorResponse{
-				Status: http.StatusBadGateway, Cause: "endpoint_failure", Message: "the app switched protocols although the client did not ask for it",
+				Status:  http.StatusBadGateway,
+				Cause:   "endpoint_failure",
+				Message: "the app switched protocols although the client did not ask for it",
 			}, true)
 		return
 	}

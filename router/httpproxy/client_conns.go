@@ -78,8 +78,11 @@ func (s *Server) serveWithinLimits(w http.ResponseWriter, req *http.Request) {
 
 	slot := s.proxy.Router.Conns.Admit(c.slot.Client())
 	if slot == nil {
-		refusal := router.ErrorResponse{Status: http.StatusServiceUnavailable, Cause: "connection_limit",
-			Message: "too many requests are open at once: try again later"}
+		refusal := router.ErrorResponse{
+			Status:  http.StatusServiceUnavailable,
+			Cause:   "connection_limit",
+			Message: "too many requests are open at once: try again later",
+		}
 		refusal.EachHeader(w.Header().Set)
 		w.WriteHeader(refusal.Status)
 		_, _ = io.WriteString(w, refusal.Body()) // an error means that the client has disconnected

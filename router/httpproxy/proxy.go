@@ -96,8 +96,11 @@ func (r *request) assignOrWait() *router.ErrorResponse {
 // if the client has no access.
 func (r *request) assign() *router.ErrorResponse {
 	if r.in.Method == http.MethodConnect {
-		return &router.ErrorResponse{Status: http.StatusBadRequest, Cause: "connect_refused",
-			Message: "CONNECT is not supported: the router does not open tunnels to other hosts"}
+		return &router.ErrorResponse{
+			Status:  http.StatusBadRequest,
+			Cause:   "connect_refused",
+			Message: "CONNECT is not supported: the router does not open tunnels to other hosts",
+		}
 	}
 	if r.in.Host == "" {
 		return &router.ErrorResponse{Status: http.StatusBadRequest, Cause: "empty_host", Message: "the request has no Host header: send one"}

@@ -142,7 +142,9 @@ func (r *request) handleProxyError(w http.ResponseWriter, _ *http.Request, err e
 	}
 	if r.in.Context().Err() != nil {
 		errResp = &router.ErrorResponse{
-			Status: router.StatusClientClosedRequest, Cause: "client_gone", Message: "the client disconnected before the response",
+			Status:  router.StatusClientClosedRequest,
+			Cause:   "client_gone",
+			Message: "the client disconnected before the response",
 		}
 	}
 	r.respondError(w, errResp)

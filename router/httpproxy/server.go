@@ -26,7 +26,8 @@ type Server struct {
 // NewServer returns a server whose requests have baseCtx.
 func NewServer(p *Proxy, baseCtx context.Context) *Server {
 	s := &Server{
-		proxy: p, served: make(chan error, 1),
+		proxy:    p,
+		served:   make(chan error, 1),
 		listener: connListener{conns: make(chan net.Conn), closed: make(chan struct{})},
 	}
 	s.server = s.newHTTPServer(baseCtx)

@@ -88,10 +88,18 @@ func (p *Proxy) endConnection(c *connection) {
 func (c *connection) accessEntry() *router.AccessEntry {
 	protocol := c.route.Protocol.String()
 	a := &router.AccessEntry{
-		App: c.route.appName, Index: -1, Proto: protocol, Method: protocol, Host: c.route.SNI,
-		Target: ":" + strconv.Itoa(c.route.ExternalPort), Client: c.client.Addr().Unmap().String(),
-		Time: c.startedAt, Duration: time.Since(c.startedAt),
-		BytesReceived: int64(c.bytesReceived), BytesSent: int64(c.bytesSent), Error: c.failure,
+		App:           c.route.appName,
+		Index:         -1,
+		Proto:         protocol,
+		Method:        protocol,
+		Host:          c.route.SNI,
+		Target:        ":" + strconv.Itoa(c.route.ExternalPort),
+		Client:        c.client.Addr().Unmap().String(),
+		Time:          c.startedAt,
+		Duration:      time.Since(c.startedAt),
+		BytesReceived: int64(c.bytesReceived),
+		BytesSent:     int64(c.bytesSent),
+		Error:         c.failure,
 	}
 
 	if b := c.backend; b != nil {

@@ -87,7 +87,10 @@ func (p *Proxy) newRange(at listenerKey, address netip.Addr) (*socketRange, erro
 
 	_ = unix.SetNonblock(fd, true) // so that the runtime waits for it; can't fail for a new descriptor
 	return &socketRange{
-		listenerKey: at, address: address, poller: os.NewFile(uintptr(fd), "epoll"), sockets: make([]atomic.Pointer[rangeSocket], size),
+		listenerKey: at,
+		address:     address,
+		poller:      os.NewFile(uintptr(fd), "epoll"),
+		sockets:     make([]atomic.Pointer[rangeSocket], size),
 	}, nil
 }
 

@@ -128,11 +128,16 @@ func New(cfg Config) *Proxy {
 	}
 
 	return &Proxy{
-		Balancer: router.NewBalancer(cfg.Log, cfg.OnUnreachable),
-		cfg:      cfg, changed: notify.NewSignal(), localAddresses: localAddresses,
-		dialer:   net.Dialer{Timeout: router.DialTimeout, KeepAliveConfig: router.KeepAlive},
-		sessions: udpSessions{limits: cfg.Conns.Limits(), all: sessionSet{}, byClient: map[netip.Prefix]sessionSet{}},
-		apps:     map[string][]route{}, listeners: map[listenerKey]*listener{}, stats: map[routeKey]*routeStats{}, conns: map[*clientConn]bool{},
+		Balancer:       router.NewBalancer(cfg.Log, cfg.OnUnreachable),
+		cfg:            cfg,
+		changed:        notify.NewSignal(),
+		localAddresses: localAddresses,
+		dialer:         net.Dialer{Timeout: router.DialTimeout, KeepAliveConfig: router.KeepAlive},
+		sessions:       udpSessions{limits: cfg.Conns.Limits(), all: sessionSet{}, byClient: map[netip.Prefix]sessionSet{}},
+		apps:           map[string][]route{},
+		listeners:      map[listenerKey]*listener{},
+		stats:          map[routeKey]*routeStats{},
+		conns:          map[*clientConn]bool{},
 	}
 }
 

@@ -27,9 +27,16 @@ func (p *Proxy) RouteStatuses() []app.RouteStatus {
 		for _, r := range l.routes {
 			counts := p.stats[r.key()].snapshot()
 			s := app.RouteStatus{
-				ExternalPort: r.ExternalPort, LastExternalPort: r.LastExternalPort, Protocol: r.Protocol, Address: r.Address, Host: r.SNI,
-				Apps: []string{r.appName}, Options: r.Options(), Problem: l.problem(r.PortRoute),
-				Connections: &counts, Backends: []app.BackendStatus{},
+				ExternalPort:     r.ExternalPort,
+				LastExternalPort: r.LastExternalPort,
+				Protocol:         r.Protocol,
+				Address:          r.Address,
+				Host:             r.SNI,
+				Apps:             []string{r.appName},
+				Options:          r.Options(),
+				Problem:          l.problem(r.PortRoute),
+				Connections:      &counts,
+				Backends:         []app.BackendStatus{},
 			}
 			for _, up := range r.upstreams {
 				s.Backends = append(s.Backends, up.Status())

@@ -29,8 +29,11 @@ type Tunnels struct {
 // NewTunnels returns a tracker for the node with the name local, which has started now.
 func NewTunnels(local string, now time.Time) *Tunnels {
 	return &Tunnels{
-		local: local, started: now,
-		reached: map[string]map[string]bool{}, routers: map[string]time.Time{local: now}, neededAt: map[string]time.Time{},
+		local:    local,
+		started:  now,
+		reached:  map[string]map[string]bool{},
+		routers:  map[string]time.Time{local: now},
+		neededAt: map[string]time.Time{},
 	}
 }
 

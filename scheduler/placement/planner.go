@@ -96,9 +96,13 @@ type appState struct {
 // Plan.
 func NewPlanner(o Options, revisions map[app.RevisionKey]*app.App) *Planner {
 	return &Planner{
-		revisions: revisions, stopping: map[string]app.Resources{}, apps: map[string]*appState{},
-		avoidedBy: map[string]map[string]bool{}, guests: map[string]map[string]bool{},
-		dirty: map[string]*appState{}, capacity: newClusterCapacity(nil, o),
+		revisions: revisions,
+		stopping:  map[string]app.Resources{},
+		apps:      map[string]*appState{},
+		avoidedBy: map[string]map[string]bool{},
+		guests:    map[string]map[string]bool{},
+		dirty:     map[string]*appState{},
+		capacity:  newClusterCapacity(nil, o),
 	}
 }
 
@@ -331,7 +335,10 @@ func (p *Planner) placeOne(pending pendingInstance) {
 	}
 
 	p.capacity.reserveForPlan(reservation{
-		cell: target, project: pending.project(), resources: p.additionalResources(pending, target), starting: true,
+		cell:      target,
+		project:   pending.project(),
+		resources: p.additionalResources(pending, target),
+		starting:  true,
 	})
 	if lost := pending.app.lost[pending.index]; lost != nil {
 		p.decision.Stop = append(p.decision.Stop, lost.Placement)
@@ -348,7 +355,10 @@ func (p *Planner) placeOne(pending pendingInstance) {
 
 	pending.app.newCells = append(pending.app.newCells, target)
 	p.decision.Start = append(p.decision.Start, app.Placement{
-		App: pending.spec.Name, Index: pending.index, Cell: target.ID, Revision: pending.spec.Revision,
+		App:      pending.spec.Name,
+		Index:    pending.index,
+		Cell:     target.ID,
+		Revision: pending.spec.Revision,
 	})
 }
 

@@ -30,8 +30,14 @@ func PlanRebalance(in Input, maxMoves int) []app.RebalanceMove {
 		maxMoves = len(in.Instances)
 	}
 
-	b := rebalancer{Planner: p, maxMoves: maxMoves, cellOf: map[*Instance]*cellCapacity{},
-		instancesOn: map[*cellCapacity][]*Instance{}, appOf: map[*Instance]*appState{}, moveIndex: map[*Instance]int{}}
+	b := rebalancer{
+		Planner:     p,
+		maxMoves:    maxMoves,
+		cellOf:      map[*Instance]*cellCapacity{},
+		instancesOn: map[*cellCapacity][]*Instance{},
+		appOf:       map[*Instance]*appState{},
+		moveIndex:   map[*Instance]int{},
+	}
 	for _, name := range slices.Sorted(maps.Keys(p.apps)) {
 		b.addMovable(p.apps[name])
 	}

@@ -127,9 +127,13 @@ func (p *Planner) keepOnCell(state *appState, inst *Instance) bool {
 		return false
 	}
 	state.settled = false
-	p.decision.Unplaceable = append(p.decision.Unplaceable, app.Unplaceable{App: state.name, Index: inst.Index, Cause: app.CauseRoom,
+	p.decision.Unplaceable = append(p.decision.Unplaceable, app.Unplaceable{
+		App:   state.name,
+		Index: inst.Index,
+		Cause: app.CauseRoom,
 		Reason: fmt.Sprintf("it belongs to cell %s, which is gone: it waits until the cell is back; 'ltc cell drain %s' gives up on the cell",
-			inst.Cell, inst.Cell)})
+			inst.Cell, inst.Cell),
+	})
 	return true
 }
 

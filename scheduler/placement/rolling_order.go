@@ -81,7 +81,9 @@ func (p *Planner) waitsForPeer(pending pendingInstance) bool {
 	}
 
 	p.decision.Unplaceable = append(p.decision.Unplaceable, app.Unplaceable{
-		App: state.name, Index: pending.index, Cause: app.CausePeer,
+		App:    state.name,
+		Index:  pending.index,
+		Cause:  app.CausePeer,
 		Reason: fmt.Sprintf("waits until instance %d is healthy; 'ltc update %s --ignore-down' proceeds without it", state.down[i], state.name),
 	})
 	return true

@@ -72,8 +72,12 @@ type candidateCells struct {
 func newCellSelector(cluster *clusterCapacity) cellSelector {
 	n := len(cluster.cells)
 	return cellSelector{
-		capacity: cluster, byConstraints: map[string]*candidateCells{}, bySpec: map[*app.App]*candidateCells{},
-		perCell: make([]int32, n), perZone: make([]int32, len(cluster.zones)), conflicts: make([]int32, n),
+		capacity:      cluster,
+		byConstraints: map[string]*candidateCells{},
+		bySpec:        map[*app.App]*candidateCells{},
+		perCell:       make([]int32, n),
+		perZone:       make([]int32, len(cluster.zones)),
+		conflicts:     make([]int32, n),
 	}
 }
 
@@ -201,8 +205,12 @@ func (c *cellSelector) newCandidates(spec *app.App, tasks bool) *candidateCells 
 	}
 
 	v := &candidateCells{
-		trees: make([]*costTree, trees), cells: make([][]*cellCapacity, trees), leaves: make([]int32, n),
-		treeOf: make([]int32, n), unmetPreferences: make([]uint8, n), tasks: tasks,
+		trees:            make([]*costTree, trees),
+		cells:            make([][]*cellCapacity, trees),
+		leaves:           make([]int32, n),
+		treeOf:           make([]int32, n),
+		unmetPreferences: make([]uint8, n),
+		tasks:            tasks,
 	}
 	for _, cell := range c.capacity.cells {
 		if !cell.schedulable() || spec.UnmetConstraint(cell.Cell) != "" {

@@ -21,7 +21,11 @@ func (p *Planner) reserveTasks(tasks []Task) []*Task {
 			need := t.App.Resources()
 			need.MemoryMB = cmp.Or(need.MemoryMB, t.UsedMB)
 			p.capacity.reserveForPlan(reservation{
-				cell: p.capacity.byID[t.Cell], project: app.ProjectOf(t.Name), resources: need, starting: t.Starting, task: true,
+				cell:      p.capacity.byID[t.Cell],
+				project:   app.ProjectOf(t.Name),
+				resources: need,
+				starting:  t.Starting,
+				task:      true,
 			})
 			p.builds[p.forks.LimitGroup(app.ProjectOf(t.Name))] += toInt(t.LimitedBuild)
 		}

@@ -259,7 +259,10 @@ func (p *Planner) keepForVolume(state *appState, inst *Instance) bool {
 	state.settled = false
 	r := p.volumeCellGone(volume, inst.Cell)
 	p.decision.Unplaceable = append(p.decision.Unplaceable, app.Unplaceable{
-		App: state.name, Index: inst.Index, Cause: r.cause, Reason: r.reason,
+		App:    state.name,
+		Index:  inst.Index,
+		Cause:  r.cause,
+		Reason: r.reason,
 	})
 	return true
 }
@@ -298,8 +301,10 @@ func (p *Planner) additionalResources(pending pendingInstance, cell *cellCapacit
 	need := pending.spec.Resources()
 	has := p.predecessorResources(pending, cell)
 	return app.Resources{
-		MemoryMB: max(0, need.MemoryMB-int(has.memory)), DiskMB: max(0, need.DiskMB-int(has.disk)),
-		CPUMilli: max(0, need.CPUMilli-int(has.cpu)), Containers: need.Containers - int(has.containers),
+		MemoryMB:   max(0, need.MemoryMB-int(has.memory)),
+		DiskMB:     max(0, need.DiskMB-int(has.disk)),
+		CPUMilli:   max(0, need.CPUMilli-int(has.cpu)),
+		Containers: need.Containers - int(has.containers),
 	}
 }
 

@@ -109,8 +109,13 @@ func (g VolumeGroup) copyCandidates() (all []copyCandidate) {
 		has := slices.Contains(listed, id)
 		if id != g.Primary() && !c.Draining && !g.hasRival(id) && (c.CanKeepCopies() || (has && !c.isUp() && !c.Gone)) {
 			all = append(all, copyCandidate{
-				VolumeCell: c, runs: g.canRun(c), listed: has, current: has && g.isCurrent(id), stuck: has && g.isStuck(id),
-				hasData: g.hasData(id), pressure: g.pressureWithCopy(c),
+				VolumeCell: c,
+				runs:       g.canRun(c),
+				listed:     has,
+				current:    has && g.isCurrent(id),
+				stuck:      has && g.isStuck(id),
+				hasData:    g.hasData(id),
+				pressure:   g.pressureWithCopy(c),
 			})
 		}
 	}

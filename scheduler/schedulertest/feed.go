@@ -27,10 +27,15 @@ type mirroredCell struct {
 // checkFeed keeps a mirror of s during the test, and compares the two at the end. Call checkFeed before starting
 // anything that changes s, so that the comparison runs last.
 func checkFeed(t *testing.T, s *scheduler.Scheduler) {
-	m := mirror{s: s, apps: map[string]app.Status{}, cells: map[string]mirroredCell{},
-		tasks: map[string]app.Task{}, schedules: map[string]app.Schedule{},
+	m := mirror{
+		s:         s,
+		apps:      map[string]app.Status{},
+		cells:     map[string]mirroredCell{},
+		tasks:     map[string]app.Task{},
+		schedules: map[string]app.Schedule{},
 		feed: s.Subscribe(changes.Key{Kind: changes.App}, changes.Key{Kind: changes.Usage},
-			changes.Key{Kind: changes.Cell}, changes.Key{Kind: changes.Task}, changes.Key{Kind: changes.Schedule})}
+			changes.Key{Kind: changes.Cell}, changes.Key{Kind: changes.Task}, changes.Key{Kind: changes.Schedule}),
+	}
 	for _, task := range s.Tasks() {
 		m.tasks[task.Name] = task
 	}

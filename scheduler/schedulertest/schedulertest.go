@@ -17,7 +17,10 @@ import (
 // WebApp returns an app with n instances of 256 MiB each.
 func WebApp(n int) app.App {
 	return app.App{
-		Name: "web", Spec: app.Spec{Image: "img", MemoryMB: 256}, Scale: app.Scale{Instances: n}, AppStatus: app.AppStatus{Revision: 1},
+		Name:      "web",
+		Spec:      app.Spec{Image: "img", MemoryMB: 256},
+		Scale:     app.Scale{Instances: n},
+		AppStatus: app.AppStatus{Revision: 1},
 	}.WithDefaults()
 }
 

@@ -97,9 +97,15 @@ func averageUsage(instances []app.Instance) int {
 }
 
 func newCluster(o placement.Options) *Cluster {
-	return &Cluster{cells: map[string]app.Cell{}, lost: map[string]app.Cell{},
-		apps: map[string]app.App{}, instances: map[string][]placement.Instance{},
-		planner: placement.NewPlanner(o, nil), options: o, drains: map[string]app.CellDrain{}}
+	return &Cluster{
+		cells:     map[string]app.Cell{},
+		lost:      map[string]app.Cell{},
+		apps:      map[string]app.App{},
+		instances: map[string][]placement.Instance{},
+		planner:   placement.NewPlanner(o, nil),
+		options:   o,
+		drains:    map[string]app.CellDrain{},
+	}
 }
 
 func (cl *Cluster) addCells(cs CellGroup, running string) error {
@@ -144,9 +150,17 @@ func (cl *Cluster) addTasks(ts AppGroup) {
 // addInstance places a healthy instance.
 func (cl *Cluster) addInstance(a app.App, index int, cell string) {
 	cl.lastID++
-	cl.instances[a.Name] = append(cl.instances[a.Name], placement.Instance{Health: placement.Healthy, Placement: app.Placement{
-		ID: fmt.Sprint(cl.lastID), App: a.Name, Index: index, Cell: cell, Revision: a.Revision, At: time.Unix(0, int64(cl.lastID)),
-	}})
+	cl.instances[a.Name] = append(cl.instances[a.Name], placement.Instance{
+		Health: placement.Healthy,
+		Placement: app.Placement{
+			ID:       fmt.Sprint(cl.lastID),
+			App:      a.Name,
+			Index:    index,
+			Cell:     cell,
+			Revision: a.Revision,
+			At:       time.Unix(0, int64(cl.lastID)),
+		},
+	})
 }
 
 // updatePlanner updates an app and its instances in the planner.
@@ -335,8 +349,13 @@ func (cl *Cluster) upgrade(st *Stage) {
 
 // PlanInput returns the cluster as the input of placement.Plan.
 func (cl *Cluster) PlanInput() placement.Input {
-	f := placement.Input{Tasks: cl.tasks, Options: cl.options, Drains: cl.drains,
-		Cells: slices.Collect(maps.Values(cl.cells)), Apps: slices.Collect(maps.Values(cl.apps))}
+	f := placement.Input{
+		Tasks:   cl.tasks,
+		Options: cl.options,
+		Drains:  cl.drains,
+		Cells:   slices.Collect(maps.Values(cl.cells)),
+		Apps:    slices.Collect(maps.Values(cl.apps)),
+	}
 	for _, ps := range cl.instances {
 		f.Instances = append(f.Instances, ps...)
 	}

@@ -54,9 +54,12 @@ func LargeColdStart(times int) Scenario {
 // Imbalanced places single-instance apps on cells that run 50 instances, except for some that are empty, as after a
 // deployment.
 func Imbalanced(apps, cells, empty int) Scenario {
-	return Scenario{Cells: []CellGroup{diegoCells("full", cells-empty, 50), diegoCells("empty", empty, 0)}, Apps: []AppGroup{
-		singleInstanceApps("new", apps, 1),
-	}}
+	return Scenario{
+		Cells: []CellGroup{diegoCells("full", cells-empty, 50), diegoCells("empty", empty, 0)},
+		Apps: []AppGroup{
+			singleInstanceApps("new", apps, 1),
+		},
+	}
 }
 
 // TwoZones places an app with 40 instances on two empty cells in one zone and a cell in
@@ -82,7 +85,10 @@ func ScaleOneApp(instances, cells int) Scenario {
 
 // BouldersAndPebbles places 80 instances of 1 MB and two of 50 MB on one cell.
 func BouldersAndPebbles() Scenario {
-	return Scenario{Cells: []CellGroup{diegoCells("c", 1, 0)}, Apps: []AppGroup{
-		multiInstanceApp("pebble", 80, 1), multiInstanceApp("boulder", 2, 50),
-	}}
+	return Scenario{
+		Cells: []CellGroup{diegoCells("c", 1, 0)},
+		Apps: []AppGroup{
+			multiInstanceApp("pebble", 80, 1), multiInstanceApp("boulder", 2, 50),
+		},
+	}
 }

@@ -173,11 +173,16 @@ func (c CellGroup) expand() []app.Cell {
 			zone = c.Zones[i%len(c.Zones)]
 		}
 		all = append(all, app.Cell{
-			ID: numbered(cmp.Or(c.Name, "cell"), i, c.Count), Zone: zone, Labels: c.Labels, State: app.CellAlive,
+			ID:       numbered(cmp.Or(c.Name, "cell"), i, c.Count),
+			Zone:     zone,
+			Labels:   c.Labels,
+			State:    app.CellAlive,
 			Platform: app.NormalizePlatform(cmp.Or(c.Platform, "linux/amd64")),
 			Capacity: app.Resources{
-				MemoryMB: c.MemoryMB, DiskMB: cmp.Or(c.DiskMB, 10*c.MemoryMB), Containers: cmp.Or(c.Containers, 250),
-				CPUMilli: 1000 * cmp.Or(c.CPUs, max(1, c.MemoryMB/mbPerCPU)),
+				MemoryMB:   c.MemoryMB,
+				DiskMB:     cmp.Or(c.DiskMB, 10*c.MemoryMB),
+				Containers: cmp.Or(c.Containers, 250),
+				CPUMilli:   1000 * cmp.Or(c.CPUs, max(1, c.MemoryMB/mbPerCPU)),
 			},
 		})
 	}
@@ -191,10 +196,15 @@ func (a AppGroup) expand(name string) []app.App {
 	var all []app.App
 	for i := range max(1, a.Count) {
 		all = append(all, app.App{
-			Name: numbered(cmp.Or(a.Name, name), i, a.Count), Scale: app.Scale{Instances: max(1, a.Instances)}, Spec: app.Spec{
-				MemoryMB: a.MemoryMB, DiskMB: a.DiskMB,
-				CPUMilli: int(a.CPUs*1000 + 0.5), PlacementRules: app.PlacementRules(a.Rules),
-			}, AppStatus: app.AppStatus{Revision: 1},
+			Name:  numbered(cmp.Or(a.Name, name), i, a.Count),
+			Scale: app.Scale{Instances: max(1, a.Instances)},
+			Spec: app.Spec{
+				MemoryMB:       a.MemoryMB,
+				DiskMB:         a.DiskMB,
+				CPUMilli:       int(a.CPUs*1000 + 0.5),
+				PlacementRules: app.PlacementRules(a.Rules),
+			},
+			AppStatus: app.AppStatus{Revision: 1},
 		})
 	}
 	return all

@@ -112,8 +112,12 @@ func (s *State) cellForRules(id string) app.Cell {
 // desiredVolume returns a volume's desired state for a cell, or false if that cell should leave the volume alone.
 func (s *State) desiredVolume(v app.StoredVolume, cell string) (app.DesiredVolume, bool) {
 	d := app.DesiredVolume{
-		ID: v.ID, VolumeKey: v.VolumeKey, VolumeAssignment: v.VolumeAssignment, Primary: v.Cell, Policy: s.groupPolicy(v),
-		Group: s.groups()[v.ID].ids[0],
+		ID:               v.ID,
+		VolumeKey:        v.VolumeKey,
+		VolumeAssignment: v.VolumeAssignment,
+		Primary:          v.Cell,
+		Policy:           s.groupPolicy(v),
+		Group:            s.groups()[v.ID].ids[0],
 	}
 	switch {
 	case s.observedVolume(v).IsRival(cell), v.Cell == app.UnknownCell && s.view().Reports[cell].Volumes == nil:

@@ -26,7 +26,12 @@ func (s *State) isStaged(v app.ReportedVolume) bool {
 func (s *State) discardStaged(c *app.StoreChange, cell string, v app.ReportedVolume) {
 	if _, reserved := s.reserved[v.ID]; !reserved {
 		c.PutVolumes = append(c.PutVolumes, app.StoredVolume{
-			ID: v.ID, VolumeKey: v.VolumeKey, Cell: cell, CreatedAt: time.Now().UTC(), Provisioned: true, Removing: true,
+			ID:          v.ID,
+			VolumeKey:   v.VolumeKey,
+			Cell:        cell,
+			CreatedAt:   time.Now().UTC(),
+			Provisioned: true,
+			Removing:    true,
 		})
 	}
 }

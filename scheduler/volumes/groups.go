@@ -180,7 +180,11 @@ func (s *State) observedVolume(v app.StoredVolume) placement.Volume {
 // valid while the caller holds Mu.
 func (s *State) observedGroup(g *group, cells map[string]placement.VolumeCell) placement.VolumeGroup {
 	observed := placement.VolumeGroup{
-		Cells: cells, Now: time.Now(), Copies: g.copies, ExtraCopy: g.extraCopy, AutoFailover: g.autoFailover && !g.usesHostNetwork(),
+		Cells:        cells,
+		Now:          time.Now(),
+		Copies:       g.copies,
+		ExtraCopy:    g.extraCopy,
+		AutoFailover: g.autoFailover && !g.usesHostNetwork(),
 		CanRun: func(c app.Cell) bool {
 			return !slices.ContainsFunc(g.users, func(u groupUser) bool { return !s.cluster.CanRun(u.spec, u.index, c) })
 		},

@@ -105,7 +105,12 @@ func (s *State) Assigned(spec *app.App, index int) (all []app.AssignedVolume) {
 	for _, v := range s.records {
 		if source := cmp.Or(sources[v.VolumeKey], sources[v.Before]); source != "" && !v.Removing {
 			all = append(all, app.AssignedVolume{
-				ID: v.ID, Name: source, MustExist: v.Provisioned, Epoch: v.Epoch, Files: files[source], FilesOrigin: origins[source],
+				ID:          v.ID,
+				Name:        source,
+				MustExist:   v.Provisioned,
+				Epoch:       v.Epoch,
+				Files:       files[source],
+				FilesOrigin: origins[source],
 			})
 		}
 	}

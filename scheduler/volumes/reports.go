@@ -152,7 +152,11 @@ func (s *State) applyVolumeReport(r wire.CellReport, counts cellreport.VolumeCou
 				at[v.VolumeKey] = app.UnknownCell
 				counts[app.UnknownCell]++
 				c.PutVolumes = append(c.PutVolumes, app.StoredVolume{
-					ID: v.ID, VolumeKey: v.VolumeKey, Cell: app.UnknownCell, CreatedAt: time.Now().UTC(), Provisioned: true,
+					ID:          v.ID,
+					VolumeKey:   v.VolumeKey,
+					Cell:        app.UnknownCell,
+					CreatedAt:   time.Now().UTC(),
+					Provisioned: true,
 				})
 				events = append(events, volumeEvent(app.EventVolumeCreated, v.VolumeKey, r.Cell, "a copy of volume %s was found on cell %s",
 					v.VolumeKey, r.Cell))
@@ -161,7 +165,11 @@ func (s *State) applyVolumeReport(r wire.CellReport, counts cellreport.VolumeCou
 			at[v.VolumeKey] = r.Cell
 			counts[r.Cell]++
 			c.PutVolumes = append(c.PutVolumes, app.StoredVolume{
-				ID: v.ID, VolumeKey: v.VolumeKey, Cell: r.Cell, CreatedAt: time.Now().UTC(), Provisioned: true,
+				ID:          v.ID,
+				VolumeKey:   v.VolumeKey,
+				Cell:        r.Cell,
+				CreatedAt:   time.Now().UTC(),
+				Provisioned: true,
 			})
 			events = append(events, volumeEvent(app.EventVolumeCreated, v.VolumeKey, r.Cell, "volume %s was found on cell %s", v.VolumeKey, r.Cell))
 		case ok && known.Cell == r.Cell && !known.Provisioned:

@@ -34,10 +34,16 @@ func (vc *Controller) List() []app.VolumeStatus {
 	users := vc.state.volumeUsers()
 	for id, v := range vc.state.records {
 		apps := usersOf(v, users)
-		st := app.VolumeStatus{StoredVolume: v, Apps: apps, State: vc.state.volumeState(v, len(apps) > 0), Bytes: told[id][v.Cell].Bytes,
-			Conflicts: told[id][v.Cell].Conflicts, CellUnavailable: vc.state.cellUnavailable(v.Cell),
+		st := app.VolumeStatus{
+			StoredVolume:    v,
+			Apps:            apps,
+			State:           vc.state.volumeState(v, len(apps) > 0),
+			Bytes:           told[id][v.Cell].Bytes,
+			Conflicts:       told[id][v.Cell].Conflicts,
+			CellUnavailable: vc.state.cellUnavailable(v.Cell),
 			// A detached volume keeps the old directory.
-			Dir: volumeDir(v.ID, cmp.Or(told[id][v.Cell].VolumeKey, v.VolumeKey), told[id][v.Cell].Image)}
+			Dir: volumeDir(v.ID, cmp.Or(told[id][v.Cell].VolumeKey, v.VolumeKey), told[id][v.Cell].Image),
+		}
 		st.LastBackup = vc.state.lastBackups[v.VolumeKey.String()]
 		st.Restricted = slices.Contains(edited, app.ProjectOf(v.Owner()))
 		if told[id][v.Cell].Image != nil {
@@ -55,8 +61,12 @@ func (vc *Controller) List() []app.VolumeStatus {
 			if _, known := vc.state.records[id]; known && v.Image != nil { // a copy
 				continue
 			}
-			all = append(all, app.VolumeStatus{StoredVolume: app.StoredVolume{ID: id, VolumeKey: v.VolumeKey, Cell: cell, Provisioned: true},
-				State: app.VolumeSpare, Bytes: v.Bytes, Dir: volumeDir(id, v.VolumeKey, v.Image)})
+			all = append(all, app.VolumeStatus{
+				StoredVolume: app.StoredVolume{ID: id, VolumeKey: v.VolumeKey, Cell: cell, Provisioned: true},
+				State:        app.VolumeSpare,
+				Bytes:        v.Bytes,
+				Dir:          volumeDir(id, v.VolumeKey, v.Image),
+			})
 		}
 	}
 
@@ -165,8 +175,11 @@ func (s *State) copyStatus(v placement.Volume, cells map[string]placement.Volume
 	for _, cell := range slices.Sorted(maps.Keys(v.On)) {
 		image := v.ImageOn(cell)
 		if image != nil && !image.Live && cell != v.Cell && !slices.Contains(v.Copies, cell) && !slices.Contains(v.Handover.FormerCopies, cell) {
-			all = append(all, app.CopyStatus{Cell: cell, CurrentAt: cells[cell].BrainTime(image.CurrentAt),
-				Problem: fmt.Sprintf("no setting asks for it: 'ltc volume set %s --copies 1' keeps it up to date", v.VolumeKey)})
+			all = append(all, app.CopyStatus{
+				Cell:      cell,
+				CurrentAt: cells[cell].BrainTime(image.CurrentAt),
+				Problem:   fmt.Sprintf("no setting asks for it: 'ltc volume set %s --copies 1' keeps it up to date", v.VolumeKey),
+			})
 		}
 	}
 	return all

@@ -55,8 +55,11 @@ type Sender struct {
 // NewSender returns a Sender. dialer returns how to connect for a task, which a restricted user may have created.
 func NewSender(tasks Tasks, dialer func(string, bool) egress.Dialer, log *slog.Logger) *Sender {
 	return &Sender{
-		tasks: tasks, dialer: dialer, log: log, slots: ratelimit.Slots[string]{PerKey: maxParallel},
-		sent: notify.NewSignal(),
+		tasks:  tasks,
+		dialer: dialer,
+		log:    log,
+		slots:  ratelimit.Slots[string]{PerKey: maxParallel},
+		sent:   notify.NewSignal(),
 	}
 }
 

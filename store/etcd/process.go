@@ -77,8 +77,11 @@ func startProcess(unpack Unpack, lock *os.File, log *slog.Logger) (*process, err
 	defer theirs.Close()
 
 	cmd := &exec.Cmd{
-		Path: path, Args: []string{control.Program, filepath.Clean(lock.Name())}, // the argument is only for ps
-		Env: []string{}, ExtraFiles: []*os.File{theirs, lock}, SysProcAttr: &syscall.SysProcAttr{Setpgid: true},
+		Path:        path,
+		Args:        []string{control.Program, filepath.Clean(lock.Name())}, // the argument is only for ps
+		Env:         []string{},
+		ExtraFiles:  []*os.File{theirs, lock},
+		SysProcAttr: &syscall.SysProcAttr{Setpgid: true},
 	}
 	messages, err := cmd.StderrPipe()
 	if err == nil {

@@ -161,7 +161,10 @@ func (s *Store) ListProject(ctx context.Context, project string) ([]app.VolumeBa
 			}
 
 			now[e.name] = app.VolumeBackup{
-				Name: "damaged." + e.name[:8], Project: project, Snapshot: e.name, Problem: "a damaged snapshot in " + s.place(r),
+				Name:     "damaged." + e.name[:8],
+				Project:  project,
+				Snapshot: e.name,
+				Problem:  "a damaged snapshot in " + s.place(r),
 			}
 			if fmt.Sprintf("%x", sha256.Sum256(data)) == e.name {
 				fresh[e.name] = data

@@ -59,8 +59,10 @@ func openS3(cfg Config, location string) (files, error) {
 
 func (b bucket) put(ctx context.Context, name string, r io.Reader, size int64) error {
 	o := minio.PutObjectOptions{
-		DisableMultipart: size >= 0, PartSize: partSize, ContentType: "application/octet-stream",
-		Progress: readFunc(func(p []byte) (int, error) { progress(ctx); return len(p), nil }),
+		DisableMultipart: size >= 0,
+		PartSize:         partSize,
+		ContentType:      "application/octet-stream",
+		Progress:         readFunc(func(p []byte) (int, error) { progress(ctx); return len(p), nil }),
 	}
 	_, err := b.client.PutObject(ctx, b.name, b.prefix+name, r, size, o)
 	return err

@@ -58,8 +58,12 @@ func openSFTP(cfg Config) (files, error) {
 	}
 
 	return &sftpServer{
-		user: u.User.Username(), host: u.Hostname(), port: cmp.Or(u.Port(), "22"), root: path.Clean(u.Path),
-		keyFile: cfg.SFTPKey, knownHosts: cfg.SFTPKnownHosts,
+		user:       u.User.Username(),
+		host:       u.Hostname(),
+		port:       cmp.Or(u.Port(), "22"),
+		root:       path.Clean(u.Path),
+		keyFile:    cfg.SFTPKey,
+		knownHosts: cfg.SFTPKnownHosts,
 	}, nil
 }
 

@@ -79,7 +79,10 @@ func (s *Store) Repositories() (all []app.BackupRepository) {
 			}
 			u := rows[dir].upkeep
 			all = append(all, app.BackupRepository{
-				Project: project, CheckedAt: u.CheckedAt, Error: cmp.Or(u.CheckError, u.PruneError), FailingSince: u.FailingSince,
+				Project:      project,
+				CheckedAt:    u.CheckedAt,
+				Error:        cmp.Or(u.CheckError, u.PruneError),
+				FailingSince: u.FailingSince,
 				MissingSince: rows[dir].MissingSince,
 			})
 		}

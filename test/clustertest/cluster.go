@@ -291,7 +291,8 @@ func (c *Cluster) PushImage(image, token string) error {
 
 	img, err := mutate.ConfigFile(empty.Image, &v1.ConfigFile{
 		Author: image, // so that images with other names have other digests
-		OS:     "linux", Config: v1.Config{Cmd: []string{"serve"}, ExposedPorts: map[string]struct{}{fmt.Sprintf("%d/tcp", c.imagePort): {}}},
+		OS:     "linux",
+		Config: v1.Config{Cmd: []string{"serve"}, ExposedPorts: map[string]struct{}{fmt.Sprintf("%d/tcp", c.imagePort): {}}},
 	})
 	if err != nil {
 		return err

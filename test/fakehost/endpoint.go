@@ -30,7 +30,11 @@ type endpoint struct {
 func (h *Host) endpointOf(guid string, l cells.Attachment) *endpoint {
 	if h.endpoints[guid] == nil {
 		h.endpoints[guid] = &endpoint{
-			host: h, attachment: l, sockets: map[int][]net.Listener{}, servers: map[int]*listener{}, waiting: map[int][]net.Conn{},
+			host:       h,
+			attachment: l,
+			sockets:    map[int][]net.Listener{},
+			servers:    map[int]*listener{},
+			waiting:    map[int][]net.Conn{},
 		}
 	}
 	return h.endpoints[guid]

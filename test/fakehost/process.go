@@ -40,8 +40,17 @@ func (c *container) newProcess(parent context.Context, s cells.Spec, stdout io.W
 	alive, kill := context.WithCancel(parent)
 	running, stop := context.WithCancel(alive)
 	return &Process{
-		Spec: s, Platform: c.host.Platform, Stopped: running.Done(), Killed: alive.Done(),
-		host: c.host, container: c, alive: alive, stop: stop, kill: kill, stdin: strings.NewReader(""), stdout: stdout,
+		Spec:      s,
+		Platform:  c.host.Platform,
+		Stopped:   running.Done(),
+		Killed:    alive.Done(),
+		host:      c.host,
+		container: c,
+		alive:     alive,
+		stop:      stop,
+		kill:      kill,
+		stdin:     strings.NewReader(""),
+		stdout:    stdout,
 	}
 }
 

@@ -56,7 +56,10 @@ func (h hostImage) build() (v1.Image, error) {
 	}
 
 	img, err := mutate.ConfigFile(empty.Image, &v1.ConfigFile{
-		OS: "linux", Architecture: runtime.GOARCH, RootFS: v1.RootFS{Type: "layers"}, Config: h.config,
+		OS:           "linux",
+		Architecture: runtime.GOARCH,
+		RootFS:       v1.RootFS{Type: "layers"},
+		Config:       h.config,
 	})
 	if err != nil {
 		return nil, err

@@ -60,8 +60,10 @@ func PostgresImage() (v1.Image, error) {
 
 	return hostImage{
 		config: v1.Config{
-			Cmd: []string{"start-postgres"}, StopSignal: "SIGINT", ExposedPorts: map[string]struct{}{"5432/tcp": {}},
-			Env: []string{"PATH=/bin:" + bin, "PGBIN=" + bin, "PGDATA=" + PostgresData},
+			Cmd:          []string{"start-postgres"},
+			StopSignal:   "SIGINT",
+			ExposedPorts: map[string]struct{}{"5432/tcp": {}},
+			Env:          []string{"PATH=/bin:" + bin, "PGBIN=" + bin, "PGDATA=" + PostgresData},
 		},
 		programs: programs,
 		trees:    []string{filepath.Join("/usr/share/postgresql", filepath.Base(filepath.Dir(bin))), "/usr/share/zoneinfo/UTC"},

@@ -79,8 +79,16 @@ func (c container) want(what string, got, want error) {
 
 func (c container) tryStart(args ...string) error {
 	return c.Start(c.ctx, cells.Spec{
-		GUID: c.guid, App: "web", Index: 2, Image: c.Image, Args: args, Kept: c.kept,
-		MemoryMB: 64, CPUWeight: 100, MaxPIDs: 100, Attachment: cells.Attachment{GUID: c.guid},
+		GUID:       c.guid,
+		App:        "web",
+		Index:      2,
+		Image:      c.Image,
+		Args:       args,
+		Kept:       c.kept,
+		MemoryMB:   64,
+		CPUWeight:  100,
+		MaxPIDs:    100,
+		Attachment: cells.Attachment{GUID: c.guid},
 	})
 }
 

@@ -395,8 +395,11 @@ func (s *State) describeSleep() *app.SleepStatus {
 	}
 
 	v := &app.SleepStatus{
-		State: cmp.Or(s.sleeper.state, app.SleepAwake), KeptAwakeBy: s.sleeper.keptAwakeBy,
-		Since: s.Sleep.Since, WokenBy: s.Sleep.WokenBy, AwakeBytes: s.Sleep.AwakeBytes,
+		State:       cmp.Or(s.sleeper.state, app.SleepAwake),
+		KeptAwakeBy: s.sleeper.keptAwakeBy,
+		Since:       s.Sleep.Since,
+		WokenBy:     s.Sleep.WokenBy,
+		AwakeBytes:  s.Sleep.AwakeBytes,
 	}
 	if order != nil {
 		v.SleepPolicy = order.SleepPolicy

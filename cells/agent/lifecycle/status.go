@@ -70,15 +70,31 @@ func (m *machine) describe() *app.Instance {
 	last := m.status
 	if last == nil { // these fields describe the container, so later changes to the app don't affect them
 		last = &app.Instance{
-			App: as.App.Name, Revision: as.App.Revision, MemoryMB: as.App.MemoryMB, DiskMB: as.App.DiskMB,
-			DNS: &app.DNSConfig{Servers: as.App.DNS, Search: as.App.DNSSearch}, Routing: new(as.App.Routing),
+			App:      as.App.Name,
+			Revision: as.App.Revision,
+			MemoryMB: as.App.MemoryMB,
+			DiskMB:   as.App.DiskMB,
+			DNS:      &app.DNSConfig{Servers: as.App.DNS, Search: as.App.DNSSearch},
+			Routing:  new(as.App.Routing),
 		}
 	}
 
 	v := &app.Instance{
-		ID: as.ID, App: last.App, Index: as.Index, Revision: last.Revision, Cell: m.cell.ID,
-		MemoryMB: last.MemoryMB, DiskMB: last.DiskMB, DNS: last.DNS, Routing: last.Routing, Fork: as.Fork,
-		Stray: m.stray, Crashes: m.Crashes, RecentFailures: m.RecentFailures, MemoryGrowth: m.MemoryGrowth, ContainerStatus: m.Container,
+		ID:              as.ID,
+		App:             last.App,
+		Index:           as.Index,
+		Revision:        last.Revision,
+		Cell:            m.cell.ID,
+		MemoryMB:        last.MemoryMB,
+		DiskMB:          last.DiskMB,
+		DNS:             last.DNS,
+		Routing:         last.Routing,
+		Fork:            as.Fork,
+		Stray:           m.stray,
+		Crashes:         m.Crashes,
+		RecentFailures:  m.RecentFailures,
+		MemoryGrowth:    m.MemoryGrowth,
+		ContainerStatus: m.Container,
 	}
 	if last.Stray { // the brain that adopts it may have another number for the same settings
 		v.Revision = as.App.Revision

@@ -127,8 +127,11 @@ func Stat(path string) (Info, error) {
 
 	err := ioctl("inspect", path, iocGetSubvolInfo, &args)
 	return Info{
-		ID: args.id, Changed: args.ctransid, Written: args.generation,
-		Received: args.received != [16]byte{}, ReadOnly: args.flags&3 != 0,
+		ID:       args.id,
+		Changed:  args.ctransid,
+		Written:  args.generation,
+		Received: args.received != [16]byte{},
+		ReadOnly: args.flags&3 != 0,
 	}, err
 }
 

@@ -41,8 +41,10 @@ func build(program []byte, arch string) ([]byte, error) {
 	}
 
 	manifest, err := l.json(v1.MediaTypeImageManifest, v1.Manifest{
-		Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: v1.MediaTypeImageManifest,
-		Config: configDesc, Layers: []v1.Descriptor{layerDesc},
+		Versioned: specs.Versioned{SchemaVersion: 2},
+		MediaType: v1.MediaTypeImageManifest,
+		Config:    configDesc,
+		Layers:    []v1.Descriptor{layerDesc},
 	})
 	if err != nil {
 		return nil, err
@@ -154,7 +156,8 @@ func (l *layout) archive(image v1.Descriptor) ([]byte, error) {
 	}
 
 	index, err := json.Marshal(v1.Index{
-		Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: v1.MediaTypeImageIndex,
+		Versioned: specs.Versioned{SchemaVersion: 2},
+		MediaType: v1.MediaTypeImageIndex,
 		Manifests: []v1.Descriptor{image},
 	})
 	if err != nil {

@@ -143,7 +143,9 @@ func (l link) send(s *os.File, packet []byte, group netip.Addr) error {
 func (l link) broadcast() *unix.SockaddrLinklayer {
 	return &unix.SockaddrLinklayer{
 		Protocol: binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, unix.ETH_P_ARP)),
-		Ifindex:  l.Index, Halen: macSize, Addr: [8]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff},
+		Ifindex:  l.Index,
+		Halen:    macSize,
+		Addr:     [8]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff},
 	}
 }
 

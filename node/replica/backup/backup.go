@@ -80,8 +80,11 @@ func WriteState(
 // Location returns where a brain keeps backups.
 func Location(cfg config.BrainConfig) volumebackup.Config {
 	return volumebackup.Config{
-		Location: cfg.VolumeBackups, S3Endpoint: cfg.S3Endpoint, S3Credentials: cfg.S3Credentials,
-		SFTPKey: cfg.SFTPKey, SFTPKnownHosts: cfg.SFTPKnownHosts,
+		Location:       cfg.VolumeBackups,
+		S3Endpoint:     cfg.S3Endpoint,
+		S3Credentials:  cfg.S3Credentials,
+		SFTPKey:        cfg.SFTPKey,
+		SFTPKnownHosts: cfg.SFTPKnownHosts,
 	}
 }
 
@@ -108,8 +111,12 @@ func writeTar(
 
 	offer, _ := state.ReadAccess(cfg) // only for the description
 	label := Info{
-		Format: backupFormat, CreatedAt: time.Now().UTC().Truncate(time.Second), Version: version, Host: host,
-		Domain: cmp.Or(offer.Domain, cfg.Domain), Several: quorum.Several(dir),
+		Format:    backupFormat,
+		CreatedAt: time.Now().UTC().Truncate(time.Second),
+		Version:   version,
+		Host:      host,
+		Domain:    cmp.Or(offer.Domain, cfg.Domain),
+		Several:   quorum.Several(dir),
 	}
 	c, err := takeContent(ctx, cfg, pushed, snapshot)
 	if err != nil {

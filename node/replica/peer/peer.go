@@ -108,8 +108,13 @@ func New(cfg Config) *Ports {
 	}
 
 	p := &Ports{
-		cfg: cfg, Mux: http.NewServeMux(), waiting: &ratelimit.ConnLimiter{PerAddress: 256, Anonymous: 1024},
-		api: make(chan net.Conn), ssh: make(chan net.Conn), calls: make(chan net.Conn), refused: make(chan net.Conn),
+		cfg:     cfg,
+		Mux:     http.NewServeMux(),
+		waiting: &ratelimit.ConnLimiter{PerAddress: 256, Anonymous: 1024},
+		api:     make(chan net.Conn),
+		ssh:     make(chan net.Conn),
+		calls:   make(chan net.Conn),
+		refused: make(chan net.Conn),
 	}
 	if cfg.Cells != nil {
 		const perCell = 8
@@ -120,7 +125,8 @@ func New(cfg Config) *Ports {
 		DialTLSContext: func(ctx context.Context, _, address string) (net.Conn, error) {
 			return p.dial(ctx, address, "http/1.1")
 		},
-		IdleConnTimeout: 30 * time.Second, DisableCompression: true,
+		IdleConnTimeout:    30 * time.Second,
+		DisableCompression: true,
 	}}
 	return p
 }
@@ -211,8 +217,11 @@ func leaderByGossip(self, announced string, all []app.Brain) app.Brain {
 // serveHTTP returns a part that serves h on the connections from a channel.
 func (p *Ports) serveHTTP(conns chan net.Conn, h http.Handler) func(context.Context) error {
 	return run.HTTP(newListener(conns, p.cfg.API.Addr()), &http.Server{
-		Handler: h, ReadHeaderTimeout: handshakeTimeout, IdleTimeout: time.Minute, MaxHeaderBytes: 32 << 10,
-		ErrorLog: slog.NewLogLogger(p.cfg.Log.Handler(), slog.LevelDebug),
+		Handler:           h,
+		ReadHeaderTimeout: handshakeTimeout,
+		IdleTimeout:       time.Minute,
+		MaxHeaderBytes:    32 << 10,
+		ErrorLog:          slog.NewLogLogger(p.cfg.Log.Handler(), slog.LevelDebug),
 	}, 0)
 }
 

@@ -44,9 +44,14 @@ func (q *Quorum) startMember(others []api.BrainEntry) (*member, error) {
 	}
 
 	cfg := etcd.Config{
-		Dir: filepath.Join(q.cfg.Dir, EtcdDir), Name: q.cfg.Name, Unpack: q.cfg.Unpack, Log: q.cfg.Log,
-		Listen: q.cfg.Peer, Address: func() string { return q.self("").Peer }, New: others == nil,
-		TLS: etcd.TLS{CA: peer.CA, Certificate: peer.Certificate, Key: []byte(peer.Key), ServerName: auth.PeerName},
+		Dir:     filepath.Join(q.cfg.Dir, EtcdDir),
+		Name:    q.cfg.Name,
+		Unpack:  q.cfg.Unpack,
+		Log:     q.cfg.Log,
+		Listen:  q.cfg.Peer,
+		Address: func() string { return q.self("").Peer },
+		New:     others == nil,
+		TLS:     etcd.TLS{CA: peer.CA, Certificate: peer.Certificate, Key: []byte(peer.Key), ServerName: auth.PeerName},
 	}
 
 	for _, e := range others {

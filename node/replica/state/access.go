@@ -60,8 +60,12 @@ func ReadAccess(c config.BrainConfig) (Access, error) {
 
 	return Access{
 		LocalAPI: "https://" + net.JoinHostPort(local, port),
-		API:      "https://" + net.JoinHostPort(host, port), CA: string(ca.PEM()), Token: auth.Token{CA: ca.Hash(), Secret: admin}.Reveal(),
-		Domain: c.Domain, Host: c.Advertise, Port: port,
+		API:      "https://" + net.JoinHostPort(host, port),
+		CA:       string(ca.PEM()),
+		Token:    auth.Token{CA: ca.Hash(), Secret: admin}.Reveal(),
+		Domain:   c.Domain,
+		Host:     c.Advertise,
+		Port:     port,
 	}, nil
 }
 

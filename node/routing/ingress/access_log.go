@@ -76,8 +76,14 @@ func (l *accessLog) add(a *router.AccessEntry) {
 	l.addSkippedNotice(a.App, s, done)
 	s.seq++
 	l.pending = append(l.pending, app.LogLine{
-		App: a.App, Index: max(0, a.Index), GUID: s.guid, Seq: s.seq, At: done,
-		Stream: app.Platform, Source: app.SourceRouter, Text: string(l.format(nil, a)),
+		App:    a.App,
+		Index:  max(0, a.Index),
+		GUID:   s.guid,
+		Seq:    s.seq,
+		At:     done,
+		Stream: app.Platform,
+		Source: app.SourceRouter,
+		Text:   string(l.format(nil, a)),
 	})
 }
 
@@ -89,8 +95,13 @@ func (l *accessLog) addSkippedNotice(name string, s *appAccess, at time.Time) {
 	}
 	s.seq += s.skipped
 	l.pending = append(l.pending, app.LogLine{
-		App: name, GUID: s.guid, Seq: s.seq, At: at, Stream: app.Platform, Source: app.SourceLog,
-		Text: fmt.Sprintf("%d requests not logged: the limit is %d per second", s.skipped, accessLinesPerSecond),
+		App:    name,
+		GUID:   s.guid,
+		Seq:    s.seq,
+		At:     at,
+		Stream: app.Platform,
+		Source: app.SourceLog,
+		Text:   fmt.Sprintf("%d requests not logged: the limit is %d per second", s.skipped, accessLinesPerSecond),
 	})
 	s.skipped = 0
 }

@@ -102,7 +102,10 @@ func (in *Ingress) Problems() []app.Problem {
 
 	for _, f := range in.https.certs.Failures() {
 		p := app.Problem{
-			What: "can't get a certificate for " + f.Host, Error: f.Error, Since: f.Since, Rule: app.AlertCertificate,
+			What:   "can't get a certificate for " + f.Host,
+			Error:  f.Error,
+			Since:  f.Since,
+			Rule:   app.AlertCertificate,
 			Advice: "make sure that the host resolves to this router, and that the CA can reach port 80 or 443; then visit it again",
 		}
 		if s := in.https.settings.Load(); s != nil && s.DNSChallenge {
@@ -125,8 +128,11 @@ func (in *Ingress) Problems() []app.Problem {
 		name := cmp.Or(strings.Join(cert.DNSNames[:min(3, len(cert.DNSNames))], ", "), cert.Subject.CommonName)
 		if f := doctor.Certificate(name, cert.NotAfter, time.Now(), "replace its files; the router reads them again by itself"); f.Rule != "" {
 			all = append(all, app.Problem{
-				What: "needs a new certificate for " + name, Error: f.Message, Advice: f.Fix, Rule: f.Rule,
-				Since: slices.MaxFunc([]time.Time{cert.NotBefore, cert.NotAfter.Add(-doctor.CertificateWarning)}, time.Time.Compare),
+				What:   "needs a new certificate for " + name,
+				Error:  f.Message,
+				Advice: f.Fix,
+				Rule:   f.Rule,
+				Since:  slices.MaxFunc([]time.Time{cert.NotBefore, cert.NotAfter.Add(-doctor.CertificateWarning)}, time.Time.Compare),
 			})
 		}
 	}
@@ -146,12 +152,17 @@ func (in *Ingress) acmeConfig(s wire.CertificateSettings) *certs.ACME {
 	}
 
 	acme := &certs.ACME{
-		URL: s.ACMEURL, Email: s.ACMEEmail, Roots: roots, Dir: in.https.acmeDir,
+		URL:   s.ACMEURL,
+		Email: s.ACMEEmail,
+		Roots: roots,
+		Dir:   in.https.acmeDir,
 		Exchange: func(ctx context.Context, r wire.ACMERequest) (wire.ACMEResponse, error) {
 			return in.ACMEExchange(ctx, r)
 		},
-		HTTPPort: run.Port(in.httpLn), HTTPSPort: run.Port(in.https.ln),
-		HasRoute: in.hasRoute, IsFork: func(host string) bool { return in.Router.IsForkHost(host) },
+		HTTPPort:  run.Port(in.httpLn),
+		HTTPSPort: run.Port(in.https.ln),
+		HasRoute:  in.hasRoute,
+		IsFork:    func(host string) bool { return in.Router.IsForkHost(host) },
 	}
 
 	if s.DNSChallenge {

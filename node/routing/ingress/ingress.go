@@ -96,8 +96,14 @@ type httpsPort struct {
 // New returns an Ingress without open ports. cell is the ID of the cell
 // in this process, or "".
 func New(cfg config.RouterConfig, network netstack.Network, cell string, log *slog.Logger) *Ingress {
-	return &Ingress{cfg: cfg, net: network, localCell: cell, log: log, tableReady: make(chan struct{}),
-		Floating: floating.New(cfg.FloatingAddresses, log.With("part", "floating address"))}
+	return &Ingress{
+		cfg:        cfg,
+		net:        network,
+		localCell:  cell,
+		log:        log,
+		tableReady: make(chan struct{}),
+		Floating:   floating.New(cfg.FloatingAddresses, log.With("part", "floating address")),
+	}
 }
 
 // A logAppender receives lines for the logs of apps.
@@ -115,8 +121,14 @@ func (in *Ingress) Open(dir string, own func(name string) (*tls.Certificate, err
 		return err
 	}
 
-	o := router.Options{Log: in.log.With("part", "router"), TrustedProxies: in.cfg.TrustedProxies,
-		ProxyProtocol: in.cfg.ProxyProtocol, OnUnreachable: in.OnUnreachable, Ports: in.RouterPorts(), ConnLimits: limits}
+	o := router.Options{
+		Log:            in.log.With("part", "router"),
+		TrustedProxies: in.cfg.TrustedProxies,
+		ProxyProtocol:  in.cfg.ProxyProtocol,
+		OnUnreachable:  in.OnUnreachable,
+		Ports:          in.RouterPorts(),
+		ConnLimits:     limits,
+	}
 	o.Net = in.net
 	o.FirstRequestGrace = run.FirstRequestGrace
 	o.OwnHost = in.OwnHost
@@ -131,8 +143,14 @@ func (in *Ingress) Open(dir string, own func(name string) (*tls.Certificate, err
 		}
 	}
 
-	ports := l4proxy.Config{Host: listenHost(in.httpLn), Ports: in.RouterPorts(), Local: in.IsLocal, Floating: in.cfg.FloatingAddresses,
-		OnUnreachable: in.OnUnreachable, Log: in.log.With("part", "TCP and UDP routes")}
+	ports := l4proxy.Config{
+		Host:          listenHost(in.httpLn),
+		Ports:         in.RouterPorts(),
+		Local:         in.IsLocal,
+		Floating:      in.cfg.FloatingAddresses,
+		OnUnreachable: in.OnUnreachable,
+		Log:           in.log.With("part", "TCP and UDP routes"),
+	}
 	if in.cfg.AccessLog {
 		format, err := newAccessFormat(in.cfg.AccessFormat)
 		if err != nil {

@@ -97,8 +97,15 @@ func (rs *Sync) saveTable() error {
 	}
 
 	rs.mu.Lock()
-	was := wire.RouteUpdate{Version: rs.version, Full: true, Domain: rs.domain, Certificates: rs.certificateSettings.Load(),
-		Apps: slices.Collect(maps.Values(rs.apps)), Peers: rs.peers, Network: rs.Network.cell()}
+	was := wire.RouteUpdate{
+		Version:      rs.version,
+		Full:         true,
+		Domain:       rs.domain,
+		Certificates: rs.certificateSettings.Load(),
+		Apps:         slices.Collect(maps.Values(rs.apps)),
+		Peers:        rs.peers,
+		Network:      rs.Network.cell(),
+	}
 	kept := rs.kept
 	rs.mu.Unlock()
 

@@ -38,8 +38,12 @@ func composeInstances(a wire.RouteConfig, address func(wire.RouteInstance) (neti
 		isCurrent := ok && first.ID == in.ID
 		unready := !isCurrent || (anyHealthy && !isHealthy(in)) || (anyListens && !listens(in))
 		all = append(all, cells.ServiceInstance{
-			Index: in.Index, IP: ip, Unready: unready,
-			ID: in.ID, Current: isCurrent, Draining: in.Draining && !in.Stopping,
+			Index:    in.Index,
+			IP:       ip,
+			Unready:  unready,
+			ID:       in.ID,
+			Current:  isCurrent,
+			Draining: in.Draining && !in.Stopping,
 		})
 	}
 
@@ -64,8 +68,13 @@ func takesOver(in, other wire.RouteInstance) bool {
 // composeNames returns the names of a Compose service.
 func composeNames(a wire.RouteConfig) *cells.ComposeNames {
 	names := &cells.ComposeNames{
-		Networks: app.JoinedNetworks(a.Name, a.Networks), AliasNetworks: a.Names.AliasNetworks, Links: a.Names.Links,
-		Replicas: a.Names.Replicas, Down: a.Names.Down, NoAddress: a.NoAddress, Containers: map[netip.Addr][]string{},
+		Networks:      app.JoinedNetworks(a.Name, a.Networks),
+		AliasNetworks: a.Names.AliasNetworks,
+		Links:         a.Names.Links,
+		Replicas:      a.Names.Replicas,
+		Down:          a.Names.Down,
+		NoAddress:     a.NoAddress,
+		Containers:    map[netip.Addr][]string{},
 	}
 	service := app.App{Name: a.Name, Origin: a.Names.Origin}
 	for _, in := range a.Instances {

@@ -21,7 +21,11 @@ func (p *PrivateNetwork) config(member wire.CellNetwork) control.Config {
 	defer routes.mu.Unlock()
 
 	n := cells.PrivateNetwork{
-		Range: member.Range, Subnet: member.Subnet, Nodes: p.nodes(routes), NoHostPorts: member.NoHostPorts, Egress: member.Egress,
+		Range:       member.Range,
+		Subnet:      member.Subnet,
+		Nodes:       p.nodes(routes),
+		NoHostPorts: member.NoHostPorts,
+		Egress:      member.Egress,
 	}
 	closed := app.MergeNodes(member.Nodes, p.Node(), app.Node{Addresses: n.Nodes, ControlPorts: p.knownPorts(routes)})
 	n.ControlPorts = closed.ControlPorts
@@ -120,9 +124,18 @@ func (p *PrivateNetwork) config(member wire.CellNetwork) control.Config {
 	forAll := hosts[""]
 	delete(hosts, "")
 	return control.Config{
-		PrivateNetwork: n, Containers: local, Servers: servers, Domains: []string{routes.domain}, Hosts: forAll, ProjectHosts: hosts,
-		Router: p.routerAddress(routes), OwnSearch: ownSearch, Unlisted: unlisted, Forks: forkRoles(here),
-		Interface: p.tunnelName, Port: app.TunnelPort,
+		PrivateNetwork: n,
+		Containers:     local,
+		Servers:        servers,
+		Domains:        []string{routes.domain},
+		Hosts:          forAll,
+		ProjectHosts:   hosts,
+		Router:         p.routerAddress(routes),
+		OwnSearch:      ownSearch,
+		Unlisted:       unlisted,
+		Forks:          forkRoles(here),
+		Interface:      p.tunnelName,
+		Port:           app.TunnelPort,
 	}
 }
 

@@ -73,9 +73,15 @@ type PrivateNetwork struct {
 
 func newPrivateNetwork(c Config, routes *Sync) *PrivateNetwork {
 	return &PrivateNetwork{
-		net: c.Network, netd: c.Netd, log: c.Log.With("part", "private network"), id: c.ID,
-		tunnelName: c.TunnelName, keys: control.NewKeys(c.KeyFile), changed: notify.NewSignal(), peersChanged: notify.NewSignal(),
-		routes: routes,
+		net:          c.Network,
+		netd:         c.Netd,
+		log:          c.Log.With("part", "private network"),
+		id:           c.ID,
+		tunnelName:   c.TunnelName,
+		keys:         control.NewKeys(c.KeyFile),
+		changed:      notify.NewSignal(),
+		peersChanged: notify.NewSignal(),
+		routes:       routes,
 	}
 }
 
@@ -181,8 +187,9 @@ func (p *PrivateNetwork) Tunnel() app.Tunnel {
 	}
 
 	return app.Tunnel{
-		Endpoint: netip.AddrPortFrom(p.members.Host(), app.TunnelPort), PublicKey: key,
-		Blocked: p.net.ForwardBlocked(),
+		Endpoint:  netip.AddrPortFrom(p.members.Host(), app.TunnelPort),
+		PublicKey: key,
+		Blocked:   p.net.ForwardBlocked(),
 	}
 }
 

@@ -129,9 +129,19 @@ type Leader interface {
 func Open(c Config) (*Sync, error) {
 	log := c.Log.With("part", "router")
 	rs := &Sync{
-		log: c.Log, id: c.ID, dir: c.Dir, accepted: c.Accepted, Ingress: c.Ingress, brain: c.Brain,
-		InstancesChanged: notify.NewSignal(), tableChanged: notify.NewSignal(), reportDue: notify.NewSignal(),
-		domain: c.Domain, apps: map[string]wire.RouteConfig{}, leaving: map[string]bool{}, followingChanged: notify.NewSignal(),
+		log:              c.Log,
+		id:               c.ID,
+		dir:              c.Dir,
+		accepted:         c.Accepted,
+		Ingress:          c.Ingress,
+		brain:            c.Brain,
+		InstancesChanged: notify.NewSignal(),
+		tableChanged:     notify.NewSignal(),
+		reportDue:        notify.NewSignal(),
+		domain:           c.Domain,
+		apps:             map[string]wire.RouteConfig{},
+		leaving:          map[string]bool{},
+		followingChanged: notify.NewSignal(),
 	}
 	rs.Network = newPrivateNetwork(c, rs)
 	if rs.Ingress == nil {

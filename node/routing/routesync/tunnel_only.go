@@ -78,7 +78,10 @@ func (p *PrivateNetwork) updateTunnel(ctx context.Context, applied *control.Conf
 	}
 
 	c := control.Config{
-		PrivateNetwork: cells.PrivateNetwork{Range: n.Range, Subnet: n.Subnet}, NoNames: true, Interface: p.tunnelName, Port: app.TunnelPort,
+		PrivateNetwork: cells.PrivateNetwork{Range: n.Range, Subnet: n.Subnet},
+		NoNames:        true,
+		Interface:      p.tunnelName,
+		Port:           app.TunnelPort,
 	}
 
 	p.routes.mu.Lock()

@@ -127,8 +127,12 @@ func (s *Server) stop() {
 // newLogger returns a logger that writes lines of JSON for the brain.
 func newLogger() *zap.Logger {
 	format := zapcore.EncoderConfig{
-		LevelKey: "level", NameKey: "logger", MessageKey: "msg", EncodeLevel: zapcore.LowercaseLevelEncoder,
-		EncodeDuration: zapcore.StringDurationEncoder, EncodeTime: zapcore.RFC3339TimeEncoder,
+		LevelKey:       "level",
+		NameKey:        "logger",
+		MessageKey:     "msg",
+		EncodeLevel:    zapcore.LowercaseLevelEncoder,
+		EncodeDuration: zapcore.StringDurationEncoder,
+		EncodeTime:     zapcore.RFC3339TimeEncoder,
 	}
 	return zap.New(zapcore.NewCore(zapcore.NewJSONEncoder(format), zapcore.Lock(os.Stderr), zap.WarnLevel))
 }
@@ -201,21 +205,32 @@ func every(d time.Duration, f func()) {
 
 func (s *Server) config(tlsInfo transport.TLSInfo) config.ServerConfig {
 	return config.ServerConfig{
-		Name: s.cfg.Name, DataDir: s.cfg.Dir, Logger: s.log,
-		PeerURLs: peerURLs(s.cfg.Self.Address), PeerTLSInfo: tlsInfo,
-		ClientURLs: peerURLs(s.cfg.Self.Address), // there are no clients; a member publishes this once it has caught up
-		NewCluster: s.cfg.New, InitialClusterToken: rand.Text(),
+		Name:                s.cfg.Name,
+		DataDir:             s.cfg.Dir,
+		Logger:              s.log,
+		PeerURLs:            peerURLs(s.cfg.Self.Address),
+		PeerTLSInfo:         tlsInfo,
+		ClientURLs:          peerURLs(s.cfg.Self.Address), // there are no clients; a member publishes this once it has caught up
+		NewCluster:          s.cfg.New,
+		InitialClusterToken: rand.Text(),
 
-		TickMs: uint(tick.Milliseconds()), ElectionTicks: electionTicks, PreVote: true, InitialElectionTickAdvance: true,
-		MaxLearners:         8,
-		StrictReconfigCheck: false, // mayRemove and Promote check instead, without waiting 5 s after each change
+		TickMs:                     uint(tick.Milliseconds()),
+		ElectionTicks:              electionTicks,
+		PreVote:                    true,
+		InitialElectionTickAdvance: true,
+		MaxLearners:                8,
+		StrictReconfigCheck:        false, // mayRemove and Promote check instead, without waiting 5 s after each change
 
-		MaxTxnOps: 1 << 20, MaxRequestBytes: 17 << 20, // package store has the limits that count
-		QuotaBackendBytes: -1, // as in a file, the disk is the limit; etcd's quota would stop all writes until somebody resets it
+		MaxTxnOps:         1 << 20,
+		MaxRequestBytes:   17 << 20, // package store has the limits that count
+		QuotaBackendBytes: -1,       // as in a file, the disk is the limit; etcd's quota would stop all writes until somebody resets it
 
 		// The store is small and an entry can be large, so a snapshot is cheaper than a long log in memory.
-		SnapshotCount: 1000, SnapshotCatchUpEntries: 100, MaxSnapFiles: 2, MaxWALFiles: 1,
-		BackendFreelistType: bbolt.FreelistMapType,
+		SnapshotCount:          1000,
+		SnapshotCatchUpEntries: 100,
+		MaxSnapFiles:           2,
+		MaxWALFiles:            1,
+		BackendFreelistType:    bbolt.FreelistMapType,
 
 		ServerFeatureGate:    features.NewDefaultServerFeatureGate(s.cfg.Name, s.log),
 		V2Deprecation:        config.V2DeprDefault,
@@ -267,9 +282,13 @@ func peerTLS(t control.TLS) (transport.TLSInfo, error) {
 	}
 
 	info := transport.TLSInfo{
-		TrustedCAFile: file(t.CA), CertFile: file(t.Certificate), KeyFile: file(t.Key), ServerName: t.ServerName,
-		ClientCertAuth: true, SkipClientSANVerify: true, // certificates name no addresses, since addresses change
-		MinVersion: tls.VersionTLS13,
+		TrustedCAFile:       file(t.CA),
+		CertFile:            file(t.Certificate),
+		KeyFile:             file(t.Key),
+		ServerName:          t.ServerName,
+		ClientCertAuth:      true,
+		SkipClientSANVerify: true, // certificates name no addresses, since addresses change
+		MinVersion:          tls.VersionTLS13,
 	}
 	if err := errors.Join(errs...); err != nil {
 		return info, fmt.Errorf("keep the certificate in memory: %w", err)

@@ -49,8 +49,10 @@ func (s *Server) report() report {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return report{
-		ID: s.etcd.MemberID(), Applied: s.etcd.AppliedIndex(),
-		Willing: time.Since(s.willingAt) < patience, Full: disk.Total > 0 && disk.Free < minFreeBytes,
+		ID:      s.etcd.MemberID(),
+		Applied: s.etcd.AppliedIndex(),
+		Willing: time.Since(s.willingAt) < patience,
+		Full:    disk.Total > 0 && disk.Free < minFreeBytes,
 	}
 }
 
@@ -162,8 +164,15 @@ func (s *Server) status() control.Status {
 		v := s.seen[m.ID]
 		started := len(m.ClientURLs) > 0
 		st.Peers = append(st.Peers, control.Peer{
-			ID: uint64(m.ID), Name: m.Name, Address: address(m), Learner: m.IsLearner, Started: started,
-			Problem: v.problem(started, now), Lag: v.lag, Willing: v.Willing && !v.silent, Full: v.Full && !v.silent,
+			ID:      uint64(m.ID),
+			Name:    m.Name,
+			Address: address(m),
+			Learner: m.IsLearner,
+			Started: started,
+			Problem: v.problem(started, now),
+			Lag:     v.lag,
+			Willing: v.Willing && !v.silent,
+			Full:    v.Full && !v.silent,
 		})
 	}
 

@@ -116,7 +116,10 @@ func (s *Server) Commit(c control.Commit, result *control.Committed) error {
 	}
 
 	fence := &pb.Compare{
-		Key: []byte(keyLeader), Target: pb.Compare_VALUE, Result: pb.Compare_EQUAL, TargetUnion: &pb.Compare_Value{Value: []byte(c.Term)},
+		Key:         []byte(keyLeader),
+		Target:      pb.Compare_VALUE,
+		Result:      pb.Compare_EQUAL,
+		TargetUnion: &pb.Compare_Value{Value: []byte(c.Term)},
 	}
 	ctx, cancel := s.request()
 	defer cancel()

@@ -116,9 +116,11 @@ func quantile(all []result, q float64) result {
 	}
 
 	return result{
-		Change: of(func(r result) float64 { return r.Change }), Address: of(func(r result) float64 { return r.Address }),
-		Apps: of(func(r result) float64 { return r.Apps }), NomadChange: of(func(r result) float64 { return r.NomadChange }),
-		Keepalived: of(func(r result) float64 { return r.Keepalived }),
+		Change:      of(func(r result) float64 { return r.Change }),
+		Address:     of(func(r result) float64 { return r.Address }),
+		Apps:        of(func(r result) float64 { return r.Apps }),
+		NomadChange: of(func(r result) float64 { return r.NomadChange }),
+		Keepalived:  of(func(r result) float64 { return r.Keepalived }),
 	}
 }
 

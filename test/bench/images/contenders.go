@@ -64,8 +64,11 @@ func (l *lattice) pull(image string, hosts int) (time.Duration, error) {
 	defer cancel()
 
 	began := time.Now()
-	a := app.App{Name: "bench", Spec: app.Spec{Image: image, MemoryMB: 32, PlacementRules: app.PlacementRules{OnePerCell: true}},
-		Scale: app.Scale{Instances: hosts}}
+	a := app.App{
+		Name:  "bench",
+		Spec:  app.Spec{Image: image, MemoryMB: 32, PlacementRules: app.PlacementRules{OnePerCell: true}},
+		Scale: app.Scale{Instances: hosts},
+	}
 	if _, err := l.client.CreateApp(ctx, a); err != nil {
 		return 0, err
 	}

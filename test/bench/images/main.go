@@ -111,8 +111,13 @@ func bench(rounds int) (err error) {
 		}
 	}
 
-	r := result{One: lab.Median(took["lattice1"]), CtrOne: lab.Median(took["ctr1"]),
-		Three: lab.Median(took["lattice3"]), CtrThree: lab.Median(took["ctr3"]), Upstream: lab.Median(upstream)}
+	r := result{
+		One:      lab.Median(took["lattice1"]),
+		CtrOne:   lab.Median(took["ctr1"]),
+		Three:    lab.Median(took["lattice3"]),
+		CtrThree: lab.Median(took["ctr3"]),
+		Upstream: lab.Median(upstream),
+	}
 	r.PullRatio = r.One / r.CtrOne
 	r.ThreeRatio = r.Three / r.CtrThree
 	r.CPURatio = lab.Median(busy["lattice"]) / lab.Median(busy["ctr"])

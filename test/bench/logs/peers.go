@@ -27,7 +27,8 @@ template(name="raw" type="string" string="%rawmsg%\n")
 )
 
 var peers = []peer{{
-	name: "rsyslog", command: "rsyslogd -n -f $CONF -i $CONF.pid",
+	name:    "rsyslog",
+	command: "rsyslogd -n -f $CONF -i $CONF.pid",
 	receiver: rsyslogCommon + `module(load="imtcp" streamDriver.mode="1" streamDriver.authMode="anon")
 input(type="imtcp" address="127.0.0.1" port="6514" supportOctetCountedFraming="off" ruleset="r")
 ruleset(name="r" ` + rsyslogQueue + `) { action(type="omfile" file="$DIR/out" template="raw" ioBufferSize="256k") }`,

@@ -140,13 +140,22 @@ func summary(results map[scenario]samples) result {
 	}
 
 	return result{
-		HAProxy: got.ratio("haproxy", rate), Caddy: got.ratio("caddy", rate), Stdlib: got.ratio("stdlib", rate), Nginx: got.ratio("nginx", rate),
-		PostHAProxy: results[post].ratio("haproxy", rate), PostStdlib: results[post].ratio("stdlib", rate),
+		HAProxy:         got.ratio("haproxy", rate),
+		Caddy:           got.ratio("caddy", rate),
+		Stdlib:          got.ratio("stdlib", rate),
+		Nginx:           got.ratio("nginx", rate),
+		PostHAProxy:     results[post].ratio("haproxy", rate),
+		PostStdlib:      results[post].ratio("stdlib", rate),
 		ManyHAProxy:     results[many].ratio("haproxy", rate),
-		ManyHAProxyApps: results[many].ratio(haproxyApps, rate), ManyBase: results[many].ratio("base", rate),
-		OptionsStdlib: results[options].ratio("stdlib", rate),
-		P99:           got.ratio("haproxy", p99), CPU: lab.Round(lab.Median(cpu)), BytesPerRoute: lab.Round(bytesPerRoute(100_000)),
-		Base: got.ratio("base", rate), P99Base: got.ratio("base", p99), PostBase: results[post].ratio("base", rate),
+		ManyHAProxyApps: results[many].ratio(haproxyApps, rate),
+		ManyBase:        results[many].ratio("base", rate),
+		OptionsStdlib:   results[options].ratio("stdlib", rate),
+		P99:             got.ratio("haproxy", p99),
+		CPU:             lab.Round(lab.Median(cpu)),
+		BytesPerRoute:   lab.Round(bytesPerRoute(100_000)),
+		Base:            got.ratio("base", rate),
+		P99Base:         got.ratio("base", p99),
+		PostBase:        results[post].ratio("base", rate),
 	}
 }
 

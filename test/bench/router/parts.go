@@ -76,11 +76,14 @@ func reverseProxy(backend string, routes int) http.Handler {
 	transport.MaxIdleConns = 0
 	transport.MaxIdleConnsPerHost = 1024
 
-	proxy := &httputil.ReverseProxy{Transport: transport, Rewrite: func(p *httputil.ProxyRequest) {
-		p.SetURL(table[p.In.Host])
-		p.Out.Host = p.In.Host
-		p.SetXForwarded()
-	}}
+	proxy := &httputil.ReverseProxy{
+		Transport: transport,
+		Rewrite: func(p *httputil.ProxyRequest) {
+			p.SetURL(table[p.In.Host])
+			p.Out.Host = p.In.Host
+			p.SetXForwarded()
+		},
+	}
 
 	withOptions := handleOptions(target, transport)
 	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
@@ -100,13 +103,16 @@ func reverseProxy(backend string, routes int) http.Handler {
 func handleOptions(target *url.URL, transport http.RoundTripper) http.Handler {
 	allowed := []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8"), netip.MustParsePrefix("127.0.0.0/8")}
 	limit := rate.NewLimiter(1_000_000, 1_000_000)
-	proxy := &httputil.ReverseProxy{Transport: transport, Rewrite: func(p *httputil.ProxyRequest) {
-		p.SetURL(target)
-		p.Out.Host = p.In.Host
-		p.SetXForwarded()
-		p.Out.Header.Set("X-Env", "bench")
-		p.Out.Header.Del("X-Debug")
-	}}
+	proxy := &httputil.ReverseProxy{
+		Transport: transport,
+		Rewrite: func(p *httputil.ProxyRequest) {
+			p.SetURL(target)
+			p.Out.Host = p.In.Host
+			p.SetXForwarded()
+			p.Out.Header.Set("X-Env", "bench")
+			p.Out.Header.Del("X-Debug")
+		},
+	}
 
 	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		client, err := netip.ParseAddrPort(req.RemoteAddr)
@@ -146,7 +152,10 @@ func routed(backend string, routes int) (*router.Table, *router.TableBuilder, er
 		b.Set(&app.Status{
 			App: app.App{Name: name, Spec: app.Spec{Ports: []int{8080}}, Routing: app.Routing{Routes: []app.Route{route}}},
 			Instances: []app.Instance{{
-				App: name, GUID: fmt.Sprintf("%032x", i), State: app.Running, Host: host,
+				App:   name,
+				GUID:  fmt.Sprintf("%032x", i),
+				State: app.Running,
+				Host:  host,
 				Ports: []app.PortMapping{{Container: 8080, Host: port}},
 			}},
 		})

@@ -27,9 +27,13 @@ func contenders(only, base string) []*contender {
 		{name: "nginx", conf: nginx, args: func(file, _, _ string, _ int) []string { return []string{"nginx", "-c", file} }},
 		{name: "haproxy", conf: haproxy(1), args: haproxyArgs},
 		{name: haproxyApps, conf: haproxy(1000), args: haproxyArgs},
-		{name: "caddy", conf: caddy, args: func(file, _, _ string, _ int) []string {
-			return []string{"caddy", "run", "--config", file, "--adapter", ""}
-		}},
+		{
+			name: "caddy",
+			conf: caddy,
+			args: func(file, _, _ string, _ int) []string {
+				return []string{"caddy", "run", "--config", file, "--adapter", ""}
+			},
+		},
 		{name: "stdlib", conf: none, args: goProxy("/proc/self/exe", "stdlib")},
 	}
 

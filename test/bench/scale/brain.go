@@ -245,7 +245,9 @@ func (b *brain) create(ctx context.Context, first, n, instances int) error {
 		workers.Go(func() {
 			for i := range todo {
 				if err := b.createOne(ctx, app.App{
-					Name: appName(i), Spec: app.Spec{Image: "lattice/hello", MemoryMB: 128, Ports: []int{8080}}, Scale: app.Scale{Instances: instances},
+					Name:  appName(i),
+					Spec:  app.Spec{Image: "lattice/hello", MemoryMB: 128, Ports: []int{8080}},
+					Scale: app.Scale{Instances: instances},
 				}); err != nil {
 					failed <- err
 					return

@@ -53,7 +53,10 @@ func (c *crowd) join(ctx context.Context, n int) error {
 		failed := make(chan error, atOnce)
 		for range min(atOnce, n-i, perToken-i%perToken) {
 			one := &cell{
-				id: fmt.Sprintf("cell-%04d", i), zone: fmt.Sprint("z", i%4), instances: map[string]*app.Instance{}, dirty: notify.NewSignal(),
+				id:        fmt.Sprintf("cell-%04d", i),
+				zone:      fmt.Sprint("z", i%4),
+				instances: map[string]*app.Instance{},
+				dirty:     notify.NewSignal(),
 			}
 			c.cells = append(c.cells, one)
 			group.Go(func() { failed <- one.join(ctx, c.brain, token) })
@@ -160,8 +163,15 @@ func (c *cell) join(ctx context.Context, b *brain, token string) error {
 
 // seen returns the cell as gossip would report it.
 func (c *cell) seen(state app.CellState) app.Cell {
-	return app.Cell{ID: c.id, Zone: c.zone, Version: "bench", Address: "127.0.0.1", State: state, Labels: map[string]string{"disk": "ssd"},
-		Capacity: app.Resources{MemoryMB: 64 << 10, DiskMB: 1 << 20, Containers: 600, CPUMilli: 16_000}}
+	return app.Cell{
+		ID:       c.id,
+		Zone:     c.zone,
+		Version:  "bench",
+		Address:  "127.0.0.1",
+		State:    state,
+		Labels:   map[string]string{"disk": "ssd"},
+		Capacity: app.Resources{MemoryMB: 64 << 10, DiskMB: 1 << 20, Containers: 600, CPUMilli: 16_000},
+	}
 }
 
 // run runs the cell until ctx is done.
@@ -203,8 +213,16 @@ func (c *cell) applyDesiredState(w wire.CellDesiredState) error {
 	for _, as := range w.Assignments {
 		wanted[as.ID] = true
 		if c.instances[as.ID] == nil {
-			c.instances[as.ID] = &app.Instance{ID: as.ID, App: as.App.Name, Index: as.Index, Revision: as.App.Revision, Cell: c.id,
-				MemoryMB: as.App.MemoryMB, DiskMB: as.App.DiskMB, Host: "127.0.0.1"}
+			c.instances[as.ID] = &app.Instance{
+				ID:       as.ID,
+				App:      as.App.Name,
+				Index:    as.Index,
+				Revision: as.App.Revision,
+				Cell:     c.id,
+				MemoryMB: as.App.MemoryMB,
+				DiskMB:   as.App.DiskMB,
+				Host:     "127.0.0.1",
+			}
 			c.start(as.ID)
 		}
 	}

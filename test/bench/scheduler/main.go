@@ -217,13 +217,21 @@ func processor() time.Duration {
 func empty(cells, apps, each int) placement.Input {
 	var f placement.Input
 	for i := range cells {
-		f.Cells = append(f.Cells, app.Cell{ID: fmt.Sprintf("cell-%05d", i), Zone: fmt.Sprint("z", i%3), State: app.CellAlive,
-			Capacity: app.Resources{MemoryMB: 256 << 10, DiskMB: 1 << 20, Containers: 600, CPUMilli: 64_000}})
+		f.Cells = append(f.Cells, app.Cell{
+			ID:       fmt.Sprintf("cell-%05d", i),
+			Zone:     fmt.Sprint("z", i%3),
+			State:    app.CellAlive,
+			Capacity: app.Resources{MemoryMB: 256 << 10, DiskMB: 1 << 20, Containers: 600, CPUMilli: 64_000},
+		})
 	}
 
 	for i := range apps {
-		f.Apps = append(f.Apps, app.App{Name: fmt.Sprintf("app-%05d", i), Scale: app.Scale{Instances: each},
-			Spec: app.Spec{MemoryMB: 128 << (i % 3), DiskMB: 100}, AppStatus: app.AppStatus{Revision: 1}})
+		f.Apps = append(f.Apps, app.App{
+			Name:      fmt.Sprintf("app-%05d", i),
+			Scale:     app.Scale{Instances: each},
+			Spec:      app.Spec{MemoryMB: 128 << (i % 3), DiskMB: 100},
+			AppStatus: app.AppStatus{Revision: 1},
+		})
 	}
 	return f
 }

@@ -82,7 +82,10 @@ func saveImages(dir, layerFile string) ([]string, error) {
 	}
 
 	img, err := mutate.ConfigFile(empty.Image, &v1.ConfigFile{
-		OS: "linux", Architecture: runtime.GOARCH, RootFS: v1.RootFS{Type: "layers"}, Config: v1.Config{Env: []string{"PATH=/usr/bin:/bin"}},
+		OS:           "linux",
+		Architecture: runtime.GOARCH,
+		RootFS:       v1.RootFS{Type: "layers"},
+		Config:       v1.Config{Env: []string{"PATH=/usr/bin:/bin"}},
 	})
 	if err != nil {
 		return nil, err

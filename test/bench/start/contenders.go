@@ -240,9 +240,12 @@ func (c *ctr) remove(name string) (err error) {
 // clientOf returns an HTTP client whose connections all go to addr on the host. One
 // connection is kept, so that a poll costs next to nothing.
 func clientOf(h *lab.Host, addr string) *http.Client {
-	return &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{
-		DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) { return h.Dial(ctx, network, addr) },
-	}}
+	return &http.Client{
+		Timeout: 5 * time.Second,
+		Transport: &http.Transport{
+			DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) { return h.Dial(ctx, network, addr) },
+		},
+	}
 }
 
 // until200 sends a request every millisecond until the response is 200.

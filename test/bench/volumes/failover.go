@@ -187,9 +187,12 @@ func lastRow(ctx context.Context, h *lab.Host) (int, error) {
 		return 0, err
 	}
 
-	resp, err := (&http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
-		return h.Dial(ctx, network, h.Addr+":80")
-	}}).RoundTrip(req)
+	resp, err := (&http.Transport{
+		DisableKeepAlives: true,
+		DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
+			return h.Dial(ctx, network, h.Addr+":80")
+		},
+	}).RoundTrip(req)
 	if err != nil {
 		return 0, err
 	}

@@ -195,11 +195,14 @@ func (p *pair) moves(ctx context.Context, o options, r *result) error {
 
 // longestPause returns the longest time between two answers of an app, from before do until after it.
 func (p *pair) longestPause(ctx context.Context, name string, do func() error) (longest time.Duration, err error) {
-	web := &http.Client{Timeout: time.Minute, Transport: &http.Transport{
-		DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
-			return p.brain.Dial(ctx, network, "127.0.0.1:80")
+	web := &http.Client{
+		Timeout: time.Minute,
+		Transport: &http.Transport{
+			DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
+				return p.brain.Dial(ctx, network, "127.0.0.1:80")
+			},
 		},
-	}}
+	}
 	defer web.CloseIdleConnections()
 
 	done := make(chan error, 1)
