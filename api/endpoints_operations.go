@@ -9,6 +9,10 @@ import (
 // OperationHeader is in the response of a request that runs an operation, and has the operation's ID.
 const OperationHeader = "Lattice-Operation"
 
+// DetachHeader, with the value true, says that a client cancels operations by their IDs, and knows OutputLine. Without it, an operation
+// ends when its client disconnects, which is how 'ltc' of version 0.3.0 cancels.
+const DetachHeader = "Lattice-Detach"
+
 // An OutputLine is a line of an operation's output. It can come before any other value in the stream of a request that runs one.
 type OutputLine struct {
 	Line string `json:"output_line"` // a warning begins with "warning: "
@@ -20,8 +24,8 @@ var (
 		Role:  Viewers,
 		Scope: ByFilter,
 		Summary: "List the operations, such as deploys, backups and restores. A request that starts one responds with its ID in the header " +
-			"`Lattice-Operation`, and its stream can have additional lines with the single field `output_line`. The operation goes on if " +
-			"that connection is lost.",
+			"`Lattice-Operation`. If the request has the header `Lattice-Detach: true`, the operation goes on without its connection, " +
+			"and its stream can have additional lines with the single field `output_line`.",
 		Returns: "The open operations and the last ones that have ended, newest first, without their output.",
 	}).filtered(func(who app.Principal, all []app.Operation) []app.Operation {
 		return slices.DeleteFunc(slices.Clone(all), func(o app.Operation) bool { return !o.IsVisibleTo(who) })

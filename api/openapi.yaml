@@ -3800,7 +3800,7 @@ paths:
       operationId: listOperations
       summary: List the operations, such as deploys, backups and restores
       description: |-
-        A request that starts one responds with its ID in the header `Lattice-Operation`, and its stream can have additional lines with the single field `output_line`. The operation goes on if that connection is lost.
+        A request that starts one responds with its ID in the header `Lattice-Operation`. If the request has the header `Lattice-Detach: true`, the operation goes on without its connection, and its stream can have additional lines with the single field `output_line`.
 
         For viewers, editors and admins.
       x-role: viewer

@@ -29,6 +29,8 @@ type convergence struct {
 	release  *release // only of Up
 	attached bool     // Up runs in the foreground
 
+	isConverting bool // Up has stopped services to convert their directories
+
 	stopped []handover // whose predecessors this command has stopped
 
 	output sync.Mutex         // keeps the lines that announce a step together

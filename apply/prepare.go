@@ -60,7 +60,10 @@ func (e *Engine) Prepare(ctx context.Context, f *Files, o Options) (*Deployment,
 	}
 
 	key := f.reservation.releaseKey()
-	if err := e.provideImages(app.WithReleaseKey(ctx, key), f, first.Steps, &state, o); err != nil {
+	err = f.reservation.during(app.WithReleaseKey(ctx, key), func(ctx context.Context) error {
+		return e.provideImages(ctx, f, first.Steps, &state, o)
+	})
+	if err != nil {
 		return nil, err
 	}
 

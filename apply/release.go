@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"lattice/api"
 	"lattice/app"
 	"lattice/internal/backoff"
 )
@@ -85,7 +86,7 @@ func (e *Engine) beginRelease(ctx context.Context, d *Deployment, trigger app.De
 	}
 
 	r.reservation = d.files.reservation
-	if err := r.reservation.check(); err != nil {
+	if err := r.reservation.during(ctx, context.Cause); err != nil { // it may have been cancelled since the plan was made
 		return nil, r.end(ctx, app.ReleaseFailed, err)
 	}
 
@@ -105,6 +106,10 @@ func (e *Engine) beginRelease(ctx context.Context, d *Deployment, trigger app.De
 		}
 
 		made, err := e.Brain.BeginRelease(ctx, request)
+		if errors.Is(err, api.ErrMalformed) && len(request.Converting) > 0 { // a brain of version 0.3.0 doesn't know the field
+			request.Converting = nil
+			made, err = e.Brain.BeginRelease(ctx, request)
+		}
 		if err != nil {
 			return nil, r.end(ctx, app.ReleaseFailed, fmt.Errorf("begin a release of %s: %w", project, err))
 		}
@@ -118,7 +123,7 @@ func (e *Engine) beginRelease(ctx context.Context, d *Deployment, trigger app.De
 
 	r.keepLease(ctx)
 	for _, made := range rehearsed {
-		err := e.rehearseRelease(ctx, d, made, trigger == app.TriggerUp)
+		err := r.reservation.during(ctx, func(ctx context.Context) error { return e.rehearseRelease(ctx, d, made, trigger == app.TriggerUp) })
 		if err == nil {
 			_, err = e.Brain.BeginRelease(ctx, *requests[made.Project])
 		}
@@ -127,7 +132,7 @@ func (e *Engine) beginRelease(ctx context.Context, d *Deployment, trigger app.De
 		}
 	}
 
-	if err := e.switchCopies(ctx, d); err != nil {
+	if err := r.reservation.during(ctx, func(ctx context.Context) error { return e.switchCopies(ctx, d) }); err != nil {
 		return nil, r.end(ctx, r.progressAfter(ctx, err), err)
 	}
 	return r, nil
@@ -139,7 +144,10 @@ func (r *release) keepLease(ctx context.Context) {
 	for _, id := range r.ids {
 		go func() {
 			for backoff.Sleep(ctx, app.ReleaseLease/6) {
-				_ = r.Brain.ReportRelease(ctx, id, app.ReleaseReport{Progress: app.ReleaseWorking}) // end notices a lost lease
+				err := r.Brain.ReportRelease(ctx, id, app.ReleaseReport{Progress: app.ReleaseWorking})
+				if errors.Is(err, app.ErrConflict) && r.reservation != nil { // end notices any other loss of the lease
+					r.reservation.revoke(err)
+				}
 			}
 		}()
 	}
@@ -179,6 +187,8 @@ func (r *release) end(ctx context.Context, progress app.ReleaseProgress, err err
 			r.Progress.Warn("the brain doesn't know yet that the release is complete: %v", refusal)
 		case refusal == nil && progress == app.ReleaseFailed:
 			r.awaitUndo(ctx, id, err)
+		case refusal == nil && progress == app.ReleaseAbandoned:
+			r.Progress.Info("\nThe brain finishes or undoes the release: '%s release show %s' says which.", r.program(), id)
 		}
 	}
 	return err

@@ -6,16 +6,17 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync/atomic"
 
 	"lattice/app"
 )
 
 // A reservation keeps other operations out of the projects of some Files.
 type reservation struct {
-	key     string // of the releases that take it over
-	end     context.CancelFunc
-	refusal atomic.Pointer[error] // set if somebody has cancelled it
+	key string // of the releases that take it over
+	end context.CancelFunc
+
+	granted context.Context // ends when somebody cancels the reservation or its releases
+	revoke  context.CancelCauseFunc
 }
 
 // Reserve waits until no other operation changes the projects of f, and keeps it that way until their deploy has ended, ctx ends, or
@@ -29,9 +30,9 @@ func (e *Engine) Reserve(ctx context.Context, f *Files) (end func(), err error) 
 
 	r := &reservation{key: rand.Text()}
 	ctx, r.end = context.WithCancel(ctx)
-	onCancel := func(err error) { r.refusal.Store(&err) }
+	r.granted, r.revoke = context.WithCancelCause(context.Background())
 	for _, project := range slices.Compact(projects) {
-		err := e.Brain.ReserveRelease(ctx, app.ReleaseReservation{Project: project, Key: r.key}, onCancel)
+		err := e.Brain.ReserveRelease(ctx, app.ReleaseReservation{Project: project, Key: r.key}, r.revoke)
 		if errors.Is(err, app.ErrConflict) {
 			r.end()
 			return nil, fail(Failed, fmt.Errorf("the deploy has changed nothing: %w", err))
@@ -54,12 +55,24 @@ func (r *reservation) releaseKey() string {
 	return r.key
 }
 
-// check returns an error if somebody has cancelled r, which may be nil.
-func (r *reservation) check() error {
-	if r == nil || r.refusal.Load() == nil {
-		return nil
+// during calls work with a context that also ends when somebody cancels r, which may be nil. The error then says that.
+func (r *reservation) during(ctx context.Context, work func(context.Context) error) error {
+	if r == nil {
+		return work(ctx)
 	}
-	return fail(Failed, fmt.Errorf("the deploy has changed no app: %w", *r.refusal.Load()))
+
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	defer context.AfterFunc(r.granted, stop)()
+
+	var err error
+	if r.granted.Err() == nil {
+		err = work(ctx)
+	}
+	if r.granted.Err() != nil {
+		return fail(Failed, fmt.Errorf("the deploy has stopped: %w", context.Cause(r.granted)))
+	}
+	return err
 }
 
 // giveUp ends r, which may be nil.

@@ -47,7 +47,9 @@ func (e *Engine) Run(ctx context.Context, d *Deployment) (ran bool, err error) {
 		return false, err
 	}
 
-	c.run(ctx)
+	if err := c.runIn(ctx, release); err != nil {
+		return false, err
+	}
 	begun, failed := c.results()
 	var plain []*Step
 	for i := range d.Steps {

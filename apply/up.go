@@ -3,12 +3,14 @@ package apply
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
 	"strings"
 	"time"
 
+	"lattice/api/client"
 	"lattice/app"
 	"lattice/apply/compose"
 )
@@ -58,6 +60,7 @@ func (e *Engine) beginUp(ctx context.Context, d *Deployment, attached bool) (*co
 	ctx = d.inRelease(ctx)
 	c.release = release
 	c.attached = attached
+	c.isConverting = len(d.files.convertingApps()) > 0
 	err = e.removeWithDrains(ctx, orphans, c.StopTimeout, false) // first, because others may need their ports
 	if err == nil {
 		err = c.setUp(ctx, d)
@@ -71,7 +74,8 @@ func (e *Engine) beginUp(ctx context.Context, d *Deployment, attached bool) (*co
 // endUp ends the release with the result of its steps, unless it has ended, and returns the command's error.
 func (c *convergence) endUp(ctx context.Context, err error) error {
 	progress := c.release.progressAfter(ctx, err)
-	if progress == app.ReleaseAbandoned && c.attached {
+	leavesServices := errors.Is(context.Cause(ctx), client.ErrDetached) && c.isConverting
+	if progress == app.ReleaseAbandoned && c.attached && !leavesServices {
 		progress = app.ReleaseStopped
 	}
 	return c.release.end(ctx, progress, err)
@@ -81,9 +85,8 @@ func (c *convergence) endUp(ctx context.Context, err error) error {
 func (c *convergence) finishUp(ctx context.Context, d *Deployment) (err error) {
 	defer func() { err = c.endUp(ctx, err) }()
 
-	c.run(d.inRelease(ctx))
-	if ctx.Err() != nil {
-		return ctx.Err()
+	if err := c.runIn(d.inRelease(ctx), c.release); err != nil {
+		return err
 	}
 	begun, failed := c.results()
 	if !c.NoStart {
@@ -93,6 +96,14 @@ func (c *convergence) finishUp(ctx context.Context, d *Deployment) (err error) {
 		c.reportListeners(ctx)
 	}
 	return outcome(failed, len(c.services), "started")
+}
+
+// runIn is run for a release. It returns an error if ctx has ended, or somebody has cancelled the release.
+func (c *convergence) runIn(ctx context.Context, r *release) error {
+	return r.reservation.during(ctx, func(ctx context.Context) error {
+		c.run(ctx)
+		return ctx.Err()
+	})
 }
 
 // preview reports what run would do.

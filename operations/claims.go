@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -61,11 +62,12 @@ func (o *Op) Resume() (release func()) {
 	for _, project := range o.spec.Projects {
 		o.enqueue(project, ticket{claim: o.spec.claim(), since: time.Now()})
 	}
-	return func() { o.runner.dequeue(func(p *place) bool { return p.op == o }) }
+	return o.releaseAll
 }
 
 // ClaimMoment waits until the operation of ctx can capture a project's data. The caller has begun its work, and may hold what the
-// other operation needs, so the wait is limited. Without an operation, nothing is claimed. The results are as for Op.Claim.
+// other operation needs, so the wait is limited. Without an operation, nothing is claimed. The results are as for Op.Claim, and
+// release also gives up the operation's Copy.
 func ClaimMoment(ctx context.Context, project string) (release func(), err error) {
 	o := FromContext(ctx)
 	if o == nil || o.spec.ClaimsNothing {
@@ -77,7 +79,25 @@ func ClaimMoment(ctx context.Context, project string) (release func(), err error
 		project, human.Age(limit))
 	ctx, stop := context.WithTimeoutCause(ctx, limit, tooLong)
 	defer stop()
-	return o.claim(ctx, Capture, project)
+
+	endMoment, err := o.claim(ctx, Capture, project)
+	if err != nil {
+		return nil, err
+	}
+	return func() {
+		o.runner.dequeue(project, func(p *place) bool { return p.op == o && p.claim == Copy })
+		endMoment()
+	}, nil
+}
+
+// ClaimNow is Op.Claim for the operation of ctx, if that has Spec.ClaimsLate. The claims last until the operation ends.
+func ClaimNow(ctx context.Context) error {
+	o := FromContext(ctx)
+	if o == nil || !o.spec.ClaimsLate {
+		return nil
+	}
+	_, err := o.Claim(ctx)
+	return err
 }
 
 // IsClaimed reports whether an operation has a claim on a project.
@@ -93,7 +113,7 @@ func (o *Op) claim(ctx context.Context, claim Claim, project string) (release fu
 	}
 
 	own := o.enqueue(project, ticket{claim: claim})
-	release = sync.OnceFunc(func() { o.runner.dequeue(func(p *place) bool { return p == own }) })
+	release = sync.OnceFunc(func() { o.runner.dequeue(project, func(p *place) bool { return p == own }) })
 	if err := o.await(ctx, project, own); err != nil {
 		release()
 		return nil, err
@@ -124,13 +144,13 @@ func (o *Op) await(ctx context.Context, project string, own *place) error {
 			return app.Conflict("nothing was changed, because %s is under way: try again when it has ended. %s",
 				f.because.Record(), advice(f.because))
 		case f.outcome == proceed:
-			o.warnOfStuck(f.overtakes)
+			o.warnOfOverlaps(own.claim, f.overtakes)
 			return nil
 		}
 
 		for _, other := range f.cancels {
 			if !asked[other] && other.cancelFor(o.owner) == nil { // otherwise it has just ended, or has to be waited for
-				o.Printf("Cancelling %s.", other.Record())
+				o.Printf("Cancelling %s (%s).", other.Record(), other.spec.ID)
 				announced = other
 			}
 			asked[other] = true
@@ -153,13 +173,18 @@ func advice(other *Op) string {
 	return fmt.Sprintf("'ltc operation show %s' follows it, and 'ltc operation cancel %[1]s' cancels it.", other.spec.ID)
 }
 
-// warnOfStuck says, once for each, that the operation captures data beside others.
-func (o *Op) warnOfStuck(others []*Op) {
+// warnOfOverlaps warns the operation that copies data, once for each other one that now runs beside it.
+func (o *Op) warnOfOverlaps(claim Claim, others []*Op) {
 	for _, other := range others {
-		if _, hasWarned := o.overtaken.LoadOrStore(other, true); !hasWarned {
-			o.Printf("warning: not waiting for %s, which has been running for over %s: the data may be in the middle of a migration",
-				other.Record(), human.Age(StuckAfter))
+		if _, hasWarned := o.overtaken.LoadOrStore(other, true); hasWarned {
+			continue
 		}
+		if claim == Deploy || claim == Planned {
+			other.Printf("warning: %s has begun during the copy, so the data may be from after it", o.Record())
+			continue
+		}
+		o.Printf("warning: not waiting for %s, which has been running for over %s: the data may be in the middle of a migration",
+			other.Record(), human.Age(StuckAfter))
 	}
 }
 
@@ -191,16 +216,25 @@ func (o *Op) enqueue(project string, t ticket) *place {
 	return p
 }
 
-func (r *Runner) dequeue(selected func(*place) bool) {
+func (r *Runner) dequeue(project string, selected func(*place) bool) {
 	defer r.queuesChanged.Notify()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
-	for project, queue := range r.queues {
-		r.queues[project] = slices.DeleteFunc(queue, selected)
-		if len(r.queues[project]) == 0 {
-			delete(r.queues, project)
-		}
+	r.queues[project] = slices.DeleteFunc(r.queues[project], selected)
+	if len(r.queues[project]) == 0 {
+		delete(r.queues, project)
+	}
+}
+
+// releaseAll gives up all claims of the operation. A backup of the cluster can have them in any project.
+func (o *Op) releaseAll() {
+	o.runner.mu.Lock()
+	projects := slices.Collect(maps.Keys(o.runner.queues))
+	o.runner.mu.Unlock()
+
+	for _, project := range projects {
+		o.runner.dequeue(project, func(p *place) bool { return p.op == o })
 	}
 }
 
@@ -221,8 +255,8 @@ func (r *Runner) tryGrant(project string, own *place) finding {
 	var tickets []ticket
 	for _, p := range queue {
 		tickets = append(tickets, p.ticket)
-		if p.stuckAt().After(now) {
-			f.retryAt = p.stuckAt()
+		if at := p.yieldsAt(own.claim); at.After(now) && (f.retryAt.IsZero() || at.Before(f.retryAt)) {
+			f.retryAt = at
 		}
 	}
 
@@ -238,7 +272,7 @@ func (r *Runner) tryGrant(project string, own *place) finding {
 
 	if v.outcome == proceed {
 		own.since = now
-		r.queuesChanged.Notify() // for others of its family, and for captures, which need to know when it will be stuck
+		r.queuesChanged.Notify() // for others of its family, and for those whose patience begins now
 	}
 	return f
 }

@@ -32,7 +32,7 @@ type Op struct {
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 
-	overtaken sync.Map // the operations of which warnOfStuck has warned
+	overtaken sync.Map // the operations of which warnOfOverlaps has warned
 	ending    sync.Once
 
 	// Runner.mu guards these.
@@ -120,12 +120,10 @@ func excerpt(text string, maxBytes int) string {
 func (o *Op) Run(work func(context.Context) error) error {
 	defer o.End(errors.New("an internal error has ended it: please report this bug")) // after a panic, the claims must not stay
 
-	release, err := o.Claim(o.ctx)
-	if err != nil {
-		return o.End(err)
-	}
-	if rules[o.spec.Kind].atItsMoment {
-		release()
+	if !o.spec.ClaimsLate {
+		if _, err := o.Claim(o.ctx); err != nil {
+			return o.End(err)
+		}
 	}
 	return o.End(work(o.ctx))
 }
@@ -175,6 +173,9 @@ func result(err, cause error) (app.OperationState, error) {
 	}
 	if err == context.Canceled || err == cause { // the work has nothing to add
 		return state, cause
+	}
+	if errors.Is(err, cause) {
+		return state, err
 	}
 	return state, fmt.Errorf("%w: %w", cause, err)
 }

@@ -14,12 +14,14 @@ type Claim int
 
 // Claims.
 const (
-	Nothing  Claim = iota // it never waits, and nothing waits for it
-	Deploy                // it changes apps, and makes its plan once it has the claim
-	Planned               // it changes apps by a plan that another change would make stale
-	Data                  // it replaces data
-	Capture               // it copies data at one moment
-	Takedown              // it stops or removes all apps
+	Nothing Claim = iota // it never waits, and nothing waits for it
+	Deploy               // it changes apps, and makes its plan once it has the claim
+	Planned              // it changes apps by a plan that another change would make stale
+	Data                 // it replaces data
+	Copy                 // it prepares a Capture, by copying what it can while the apps run
+	Capture              // it copies data at one moment
+	Stop                 // it stops all apps
+	Removal              // it removes all apps, and perhaps their data
 )
 
 // An outcome is what happens to an operation that meets an earlier one.
@@ -34,45 +36,47 @@ const (
 
 // meetings has the outcome for a claim that arrives, by the claim that was there first.
 var meetings = map[Claim]map[Claim]outcome{
-	Deploy:   {Deploy: wait, Planned: wait, Data: wait, Capture: wait, Takedown: wait},
-	Planned:  {Deploy: refuse, Planned: refuse, Data: refuse, Capture: wait, Takedown: refuse},
-	Data:     {Deploy: wait, Planned: wait, Data: wait, Capture: wait, Takedown: wait},
-	Capture:  {Deploy: wait, Planned: wait, Data: wait, Capture: proceed, Takedown: wait},
-	Takedown: {Deploy: cancel, Planned: cancel, Data: wait, Capture: wait, Takedown: wait},
+	Deploy:  {Deploy: wait, Planned: wait, Data: wait, Copy: wait, Capture: wait, Stop: wait, Removal: wait},
+	Planned: {Deploy: refuse, Planned: refuse, Data: refuse, Copy: wait, Capture: wait, Stop: refuse, Removal: refuse},
+	Data:    {Deploy: wait, Planned: wait, Data: wait, Copy: wait, Capture: wait, Stop: wait, Removal: wait},
+	Copy:    {Deploy: wait, Planned: wait, Data: wait, Copy: proceed, Capture: proceed, Stop: wait, Removal: wait},
+	Capture: {Deploy: wait, Planned: wait, Data: wait, Copy: proceed, Capture: proceed, Stop: wait, Removal: wait},
+	Stop:    {Deploy: cancel, Planned: cancel, Data: wait, Copy: proceed, Capture: wait, Stop: wait, Removal: wait},
+	Removal: {Deploy: cancel, Planned: cancel, Data: wait, Copy: wait, Capture: wait, Stop: wait, Removal: wait},
 }
 
-// StuckAfter is how long a change of apps can keep a Capture waiting. A deploy may hang for hours, and must not starve the backups.
+// StuckAfter is how long a change of apps can keep a copy of the data waiting. A deploy may hang for hours, and must not starve the backups.
 const StuckAfter = 10 * time.Minute
 
-// A rule says how a kind of operation claims its projects.
-type rule struct {
-	claim Claim
-
-	// atItsMoment is for a copy that can take hours. It waits for the claim before it begins, but then only holds it while it
-	// captures the data, by calling ClaimMoment.
-	atItsMoment bool
+// patience has the limited waits of meetings: how long the first claim has to have been held until the other one proceeds beside it.
+var patience = map[Claim]map[Claim]time.Duration{
+	Deploy:  {Copy: time.Minute}, // a backup can upload for hours before its moment
+	Planned: {Copy: 10 * time.Second},
+	Copy:    {Deploy: StuckAfter, Planned: StuckAfter},
+	Capture: {Deploy: StuckAfter, Planned: StuckAfter},
 }
 
-var rules = map[app.OperationKind]rule{
-	app.OperationDeploy:      {claim: Deploy},
-	app.OperationStart:       {claim: Deploy},
-	app.OperationRollback:    {claim: Planned},
-	app.OperationUpdate:      {claim: Planned},
-	app.OperationPurge:       {claim: Planned},
-	app.OperationStop:        {claim: Takedown},
-	app.OperationRemoval:     {claim: Takedown},
-	app.OperationRestore:     {claim: Data},
-	app.OperationImport:      {claim: Data},
-	app.OperationUpgrade:     {claim: Data},
-	app.OperationSnapshot:    {claim: Capture},
-	app.OperationBackup:      {claim: Capture, atItsMoment: true},
-	app.OperationFork:        {claim: Capture, atItsMoment: true},
-	app.OperationRefresh:     {claim: Capture, atItsMoment: true},
-	app.OperationClone:       {claim: Nothing}, // it reads a snapshot, and makes a new volume
-	app.OperationMove:        {claim: Nothing}, // the scheduler holds its volumes, as for a drain
-	app.OperationFailover:    {claim: Nothing},
-	app.OperationDrill:       {claim: Nothing}, // it reads backups
-	app.OperationMaintenance: {claim: Nothing},
+// claims has the claim of each kind of operation.
+var claims = map[app.OperationKind]Claim{
+	app.OperationDeploy:      Deploy,
+	app.OperationStart:       Deploy,
+	app.OperationRollback:    Planned,
+	app.OperationUpdate:      Planned,
+	app.OperationPurge:       Planned,
+	app.OperationStop:        Stop,
+	app.OperationRemoval:     Removal,
+	app.OperationRestore:     Data,
+	app.OperationImport:      Data,
+	app.OperationUpgrade:     Data,
+	app.OperationSnapshot:    Capture,
+	app.OperationBackup:      Copy, // until it has called ClaimMoment
+	app.OperationFork:        Copy,
+	app.OperationRefresh:     Copy,
+	app.OperationClone:       Nothing, // it reads a snapshot, and makes a new volume
+	app.OperationMove:        Nothing, // the scheduler holds its volumes, as for a drain
+	app.OperationFailover:    Nothing,
+	app.OperationDrill:       Nothing, // it reads backups
+	app.OperationMaintenance: Nothing,
 }
 
 // claim returns what an operation needs in each of its projects.
@@ -83,7 +87,7 @@ func (s Spec) claim() Claim {
 	case s.IsPlanned:
 		return Planned
 	}
-	return rules[s.Kind].claim
+	return claims[s.Kind]
 }
 
 // A ticket is an operation's place in a project's queue.
@@ -95,17 +99,17 @@ type ticket struct {
 
 func (t ticket) isHeld() bool { return !t.since.IsZero() }
 
-// stuckAt returns when captures stop waiting for t, or the zero value.
-func (t ticket) stuckAt() time.Time {
-	changesApps := t.claim == Deploy || t.claim == Planned
-	if !t.isHeld() || !changesApps {
+// yieldsAt returns when a claim stops waiting for t, or the zero value.
+func (t ticket) yieldsAt(to Claim) time.Time {
+	limit, isLimited := patience[to][t.claim]
+	if !t.isHeld() || !isLimited {
 		return time.Time{}
 	}
-	return t.since.Add(StuckAfter)
+	return t.since.Add(limit)
 }
 
-func (t ticket) isStuck(now time.Time) bool {
-	return !t.stuckAt().IsZero() && !now.Before(t.stuckAt())
+func (t ticket) yields(to Claim, now time.Time) bool {
+	return !t.yieldsAt(to).IsZero() && !now.Before(t.yieldsAt(to))
 }
 
 // A verdict says what a ticket that is waiting does now. Its numbers are positions in the queue.
@@ -113,27 +117,29 @@ type verdict struct {
 	outcome   outcome // never cancel
 	because   int     // the ticket that it waits for, or that refuses it
 	cancels   []int
-	overtakes []int // the stuck tickets beside which it proceeds
+	overtakes []int // the tickets with which its patience has ended
 }
 
 // decide returns the verdict for the ticket at a position in a project's queue, which is in order of arrival.
 func decide(queue []ticket, position int, now time.Time) (v verdict) {
 	own := queue[position]
-	if slices.ContainsFunc(queue, func(t ticket) bool { return t.family == own.family && t.isHeld() }) {
+	isFamilyClaim := func(t ticket) bool { return t.family == own.family && t.isHeld() }
+	if slices.ContainsFunc(queue, func(t ticket) bool { return isFamilyClaim(t) && t.claim != Copy }) {
 		return verdict{outcome: proceed}
 	}
-	isDeployStuck := slices.ContainsFunc(queue, func(t ticket) bool { return t.isStuck(now) })
+
+	// The waiting tickets may be waiting for the Copy that this one completes, or for a stuck deploy.
+	onlyReads := own.claim == Copy || own.claim == Capture
+	isDeployStuck := slices.ContainsFunc(queue, func(t ticket) bool { return t.yields(Capture, now) })
+	skipsWaiters := onlyReads && (isDeployStuck || slices.ContainsFunc(queue, isFamilyClaim))
 
 	for i, other := range queue {
-		isInTheWay := (i < position || other.isHeld()) && other.family != own.family
-		if !isInTheWay {
+		isInTheWay := other.isHeld() || (i < position && !skipsWaiters)
+		if !isInTheWay || other.family == own.family {
 			continue
 		}
-		if own.claim == Capture && other.isStuck(now) {
+		if other.yields(own.claim, now) {
 			v.overtakes = append(v.overtakes, i)
-			continue
-		}
-		if own.claim == Capture && isDeployStuck && !other.isHeld() { // it waits for that deploy, too
 			continue
 		}
 

@@ -10,7 +10,7 @@ import (
 
 var (
 	noon      = time.Date(2027, 1, 4, 12, 0, 0, 0, time.UTC)
-	allClaims = []Claim{Deploy, Planned, Data, Capture, Takedown}
+	allClaims = []Claim{Deploy, Planned, Data, Copy, Capture, Stop, Removal}
 )
 
 func held(claim Claim, family string, age time.Duration) ticket {
@@ -66,6 +66,26 @@ func TestDecide(t *testing.T) {
 			[]ticket{held(Deploy, "a", StuckAfter), waiting(Data, "b"), waiting(Capture, "c")},
 			verdict{outcome: proceed, overtakes: []int{0}},
 		},
+		"a removal never overtakes a backup": {
+			[]ticket{held(Copy, "a", 100*time.Hour), waiting(Removal, "b")},
+			verdict{outcome: wait},
+		},
+		"a deploy overtakes a long upload": {
+			[]ticket{held(Copy, "a", time.Minute), waiting(Deploy, "b")},
+			verdict{outcome: proceed, overtakes: []int{0}},
+		},
+		"but not the restore that waits for it": {
+			[]ticket{held(Copy, "a", time.Minute), waiting(Data, "b"), waiting(Deploy, "c")},
+			verdict{outcome: wait, because: 1, overtakes: []int{0}},
+		},
+		"a backup's moment doesn't wait for those that wait for the backup": {
+			[]ticket{held(Copy, "a", 0), waiting(Data, "b"), waiting(Capture, "a")},
+			verdict{outcome: proceed},
+		},
+		"but for a deploy that has overtaken it": {
+			[]ticket{held(Copy, "a", time.Hour), held(Deploy, "b", 0), waiting(Capture, "a")},
+			verdict{outcome: wait, because: 1},
+		},
 		"a capture never overtakes a restore": {
 			[]ticket{held(Data, "a", 100*time.Hour), waiting(Capture, "b")},
 			verdict{outcome: wait},
@@ -75,7 +95,7 @@ func TestDecide(t *testing.T) {
 			verdict{outcome: refuse, because: 1},
 		},
 		"a stop cancels all deploys, but no restore": {
-			[]ticket{held(Deploy, "a", 0), waiting(Data, "b"), waiting(Deploy, "c"), waiting(Takedown, "d")},
+			[]ticket{held(Deploy, "a", 0), waiting(Data, "b"), waiting(Deploy, "c"), waiting(Stop, "d")},
 			verdict{outcome: wait, cancels: []int{0, 2}},
 		},
 	} {
@@ -85,7 +105,7 @@ func TestDecide(t *testing.T) {
 	}
 }
 
-// Whatever arrives, the queue drains, and only captures run beside others: beside each other, or beside a stuck deploy.
+// Whatever arrives, the queue drains, and nothing that replaces or removes data ever runs beside anything else.
 func TestQueuesDrainWithoutOverlaps(t *testing.T) {
 	for seed := range uint64(2000) {
 		random := rand.New(rand.NewPCG(seed, 0))
@@ -128,11 +148,18 @@ func grantAll(queue []ticket, now time.Time) []ticket {
 	return queue
 }
 
+func mayOverlap(a, b ticket, now time.Time) bool {
+	reads := func(t ticket) bool { return t.claim == Copy || t.claim == Capture }
+	changesApps := b.claim == Deploy || b.claim == Planned
+	isStuck := changesApps && now.Sub(b.since) >= StuckAfter
+	return (reads(a) && (reads(b) || isStuck)) || (a.claim == Copy && (changesApps || b.claim == Stop))
+}
+
 func checkHolders(t *testing.T, seed uint64, queue []ticket, now time.Time) {
 	t.Helper()
 	for i, a := range queue {
 		for _, b := range queue[i+1:] {
-			isAllowed := b.claim == Capture && (a.claim == Capture || a.isStuck(now))
+			isAllowed := mayOverlap(a, b, now) || mayOverlap(b, a, now)
 			if a.isHeld() && b.isHeld() && !isAllowed {
 				t.Fatalf("seed %d: %+v runs beside %+v", seed, b, a)
 			}

@@ -48,6 +48,8 @@ type Spec struct {
 
 	// ClaimsNothing is for work that leaves its project's apps and data alone, unlike others of its kind.
 	ClaimsNothing bool
+	// ClaimsLate is for work that first receives its input, which a client could drag out. It calls ClaimNow before it changes anything.
+	ClaimsLate bool
 	// IsPlanned is for a deploy that has made its plan without the claim.
 	IsPlanned bool
 
@@ -226,7 +228,7 @@ func (r *Runner) finish(o *Op, record app.Operation) {
 		r.cfg.Emit(endEvent(record))
 	}
 
-	r.dequeue(func(p *place) bool { return p.op == o })
+	o.releaseAll()
 	o.edit(func() {
 		o.record = record
 		delete(r.open, record.ID)

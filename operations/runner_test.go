@@ -71,7 +71,7 @@ func (b *bench) start(who app.Principal, kind app.OperationKind, projects ...str
 	finished := make(chan struct{})
 	j := &job{Op: op, working: make(chan struct{}), finish: func() { close(finished) }, result: make(chan error, 1)}
 	work := func(ctx context.Context) error {
-		if rules[kind].atItsMoment {
+		if claims[kind] == Copy {
 			if _, err := ClaimMoment(ctx, projects[0]); err != nil {
 				return err
 			}
@@ -107,7 +107,7 @@ func (b *bench) expect(j *job, want app.OperationState) app.Operation {
 }
 
 func TestEveryPairOfKinds(t *testing.T) {
-	kinds := slices.Sorted(maps.Keys(rules))
+	kinds := slices.Sorted(maps.Keys(claims))
 	for _, first := range kinds {
 		for _, second := range kinds {
 			t.Run(fmt.Sprint(second, " during ", first), func(t *testing.T) {
@@ -123,7 +123,12 @@ func (b *bench) testPair(firstKind, secondKind app.OperationKind) {
 	second := b.start(bob, secondKind, "shop")
 	b.expect(elsewhere, app.OperationRunning)
 
-	switch meetings[rules[secondKind].claim][rules[firstKind].claim] {
+	firstClaim := claims[firstKind]
+	if firstClaim == Copy {
+		firstClaim = Capture
+	}
+
+	switch meetings[claims[secondKind]][firstClaim] {
 	case proceed:
 		b.expect(first, app.OperationRunning)
 	case cancel:
@@ -189,16 +194,53 @@ func TestStuckDeployDoesNotStarveBackups(t *testing.T) {
 	})
 }
 
-func TestLongCopyOnlyHoldsItsMoment(t *testing.T) {
+func TestLongCopyOnlyHoldsUpWhatWouldSpoilIt(t *testing.T) {
 	inVirtualTime(t, func(b *bench) {
 		spec := Spec{Kind: app.OperationBackup, Projects: []string{"shop"}}
 		err := b.Run(b.t.Context(), spec, func(ctx context.Context) error {
-			b.expect(b.start(ann, app.OperationUpgrade, "shop"), app.OperationRunning)
-			_, err := ClaimMoment(ctx, "shop")
+			deploy := b.start(ann, app.OperationDeploy, "shop")
+			restore := b.start(ann, app.OperationRestore, "shop")
+			b.expect(deploy, app.OperationWaiting)
+
+			time.Sleep(time.Minute)
+			b.expect(deploy, app.OperationRunning)
+			deploy.finish()
+			time.Sleep(time.Hour)
+			b.expect(restore, app.OperationWaiting)
+
+			endMoment, err := ClaimMoment(ctx, "shop")
+			if err != nil {
+				return err
+			}
+			endMoment()
+			b.expect(restore, app.OperationRunning) // while the backup uploads the rest
+
+			if out := FromContext(ctx).Record().Output; len(out) != 1 || !strings.Contains(out[0], "has begun during the copy") {
+				b.t.Errorf("got %q, want a warning", out)
+			}
+			_, err = ClaimMoment(ctx, "shop")
 			return err
 		})
 		if !errors.Is(err, app.ErrConflict) || !b.IsClaimed("shop", Data) || b.IsClaimed("blog", Data) {
-			b.t.Errorf("a moment that never comes: got %v", err)
+			b.t.Errorf("a second moment that never comes: got %v", err)
+		}
+	})
+}
+
+func TestStalledInputHoldsNothing(t *testing.T) {
+	inVirtualTime(t, func(b *bench) {
+		spec := Spec{Kind: app.OperationImport, Projects: []string{"shop"}, ClaimsLate: true}
+		err := b.Run(b.t.Context(), spec, func(ctx context.Context) error {
+			backup := b.start(ann, app.OperationBackup, "shop")
+			b.expect(backup, app.OperationRunning)
+			backup.finish()
+
+			err := ClaimNow(ctx)
+			b.expect(b.start(ann, app.OperationBackup, "shop"), app.OperationWaiting)
+			return err
+		})
+		if err != nil {
+			b.t.Error(err)
 		}
 	})
 }

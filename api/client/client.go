@@ -251,6 +251,10 @@ func (c *Client) do(ctx context.Context, to api.Target, in any) (*http.Response,
 		req.Header.Set(api.ReleaseHeader, key)
 	}
 
+	if to.Method != http.MethodGet && to.Produces == api.JSONLines {
+		req.Header.Set(api.DetachHeader, "true")
+	}
+
 	setPullCredentials(ctx, req)
 	resp, err := c.fence.send(c.http, req)
 	if err != nil {

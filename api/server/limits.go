@@ -37,7 +37,7 @@ func NewConnLimiter(cells func() int) *ratelimit.ConnLimiter {
 
 // userLimits has the slots of each user, by name.
 type userLimits struct {
-	requests, largeBodies, reads, logSearches, copies, gitCalls, dryRuns ratelimit.Slots[string]
+	requests, largeBodies, reads, logSearches, copies, imports, gitCalls, dryRuns ratelimit.Slots[string]
 }
 
 func newUserLimits() *userLimits {
@@ -47,6 +47,7 @@ func newUserLimits() *userLimits {
 		reads:       ratelimit.Slots[string]{PerKey: maxReads},
 		logSearches: ratelimit.Slots[string]{PerKey: maxLogSearches},
 		copies:      ratelimit.Slots[string]{PerKey: maxCopies},
+		imports:     ratelimit.Slots[string]{PerKey: maxCopies}, // apart, because they wait for copies while they have a slot
 		gitCalls:    ratelimit.Slots[string]{PerKey: maxGitCalls},
 		dryRuns:     ratelimit.Slots[string]{PerKey: 1}, // each can keep a core busy for seconds
 	}

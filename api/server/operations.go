@@ -42,13 +42,14 @@ func longRunning[In, Out any](e api.Endpoint[In, Out], prepare func(*gin.Context
 		}
 
 		var follower atomic.Pointer[stream]
+		readsOutput := isDetached(c) // other operations can print to this one, even after c is gone
 		w.Print = func(line string) {
-			if out := follower.Load(); out != nil {
+			if out := follower.Load(); out != nil && readsOutput {
 				_ = send(out, api.OutputLine{Line: line}) // the client may have left
 			}
 		}
 
-		ctx, stop := s.detach(c)
+		ctx, stop := s.operationContext(c)
 		defer stop()
 		op, err := s.beginOperation(ctx, c, w.Spec)
 		if err != nil {
@@ -78,9 +79,15 @@ func longRunning[In, Out any](e api.Endpoint[In, Out], prepare func(*gin.Context
 	})
 }
 
-// detach returns the context for work that goes on without its client. It ends when the caller loses access, or the server stops.
-func (s *server) detach(c *gin.Context) (ctx context.Context, stop func()) {
-	ctx, cancel := context.WithCancelCause(context.WithoutCancel(c.Request.Context()))
+// operationContext returns the context for a request's operation. It ends when the caller loses access or the server stops, and unless
+// the client has sent api.DetachHeader, when it disconnects.
+func (s *server) operationContext(c *gin.Context) (ctx context.Context, stop func()) {
+	ctx = c.Request.Context()
+	if isDetached(c) {
+		ctx = context.WithoutCancel(ctx)
+	}
+
+	ctx, cancel := context.WithCancelCause(ctx)
 	caller := callerContext(c)
 	forgetCaller := context.AfterFunc(caller, func() { cancel(context.Cause(caller)) })
 	forgetServer := context.AfterFunc(s.cfg.Done, func() { cancel(errStopping) })
@@ -90,6 +97,8 @@ func (s *server) detach(c *gin.Context) (ctx context.Context, stop func()) {
 		cancel(nil)
 	}
 }
+
+func isDetached(c *gin.Context) bool { return c.GetHeader(api.DetachHeader) == "true" }
 
 // beginOperation begins the operation of a request, and names it in the response.
 func (s *server) beginOperation(ctx context.Context, c *gin.Context, spec operations.Spec) (*operations.Op, error) {

@@ -51,9 +51,10 @@ func (s *server) importVolume(c *gin.Context) (app.VolumeProgress, error) {
 
 	r := api.VolumeImport{Volume: key, Cell: c.Query("cell"), Replace: boolQuery(c, "replace")}
 	body := archiveOf(c)
-	return inTurn(c, &s.limits.copies, func(ctx context.Context) (result app.VolumeProgress, err error) {
+	return inTurn(c, &s.limits.imports, func(ctx context.Context) (result app.VolumeProgress, err error) {
 		spec := onVolumeKeys(app.OperationImport, key)
 		spec.ClaimsNothing = !r.Replace
+		spec.ClaimsLate = true
 		op, err := s.beginOperation(ctx, c, spec) // it needs its client, from which the archive is still arriving
 		if err != nil {
 			return result, err

@@ -259,6 +259,7 @@ func (d *deployCmd) upload(ctx context.Context, tree *apply.WorkTree, r api.Depl
 		defer fmt.Fprint(d.st.Err, "\r\x1b[K")
 	}
 
+	defer d.st.ReportWaits(ctx, d.brain, app.OperationDeploy)()
 	release, err := d.brain.UploadDeploy(ctx, r, func(w io.Writer) error { return tree.Write(w, progress, skipWarner(d.st)) })
 	if err != nil {
 		return release, fmt.Errorf("deploy %s: %w", r.Name, err)

@@ -45,6 +45,9 @@ func newOperationList(st *cmdutil.Streams) *cobra.Command {
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 		all, err := c.Operations(ctx)
+		if errors.Is(err, app.ErrNotFound) {
+			return errors.New("the brain is too old to have operations: upgrade it, or see 'ltc releases'")
+		}
 		if err != nil {
 			return fmt.Errorf("list the operations: %w", err)
 		}
@@ -122,14 +125,18 @@ func newOperationCancel(st *cmdutil.Streams) *cobra.Command {
 		Args:    cmdutil.RangeArgs(1, 1, "ID"),
 		RunE: cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			id := args[0]
-			if err := c.CancelOperation(ctx, id); err != nil {
+			err := c.CancelOperation(ctx, id)
+			if errors.Is(err, app.ErrNotFound) {
+				return errOperationGone
+			}
+			if err != nil {
 				return fmt.Errorf("cancel the operation: %w", err)
 			}
 
 			o, err := followOperation(ctx, st, c, id)
 			switch {
 			case errors.Is(err, errOperationGone):
-				st.Success(id, "The deploy was cancelled before it had changed an app.")
+				st.Success(id, "The deploy was cancelled. It had no new version for any app, so nothing is undone.")
 			case err != nil:
 				return err
 			case o.State == app.OperationSucceeded:
@@ -194,7 +201,7 @@ func describeEnd(o app.Operation) string {
 	case o.State == app.OperationSucceeded:
 		return text + " has succeeded."
 	case o.Error == "":
-		return fmt.Sprintf("%s has ended as %s. Only its user and admins can see why.", text, o.State)
+		return fmt.Sprintf("%s has ended as %s. You don't have the rights to see why.", text, o.State)
 	}
 	return fmt.Sprintf("%s has ended as %s: %s", text, o.State, o.Error)
 }

@@ -154,6 +154,7 @@ func importVolume(
 	st.Info("Importing %s…", r.Volume)
 	meter := st.Meter("sent")
 	defer meter.Clear()
+	defer st.ReportWaits(ctx, c, app.OperationImport)()
 
 	result, err := c.ImportVolume(ctx, r, func(w io.Writer) error { return write(io.MultiWriter(w, meter)) })
 	if errors.Is(err, app.ErrExists) {

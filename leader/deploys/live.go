@@ -21,6 +21,7 @@ type live struct {
 	output
 	op      *operations.Op
 	project string
+	ctx     context.Context // ends when the release is cancelled
 	cancel  context.CancelCauseFunc
 	started bool                   // guarded by Runner.mu
 	reports chan app.ReleaseReport // from the client of a local release
@@ -136,6 +137,7 @@ func (r *Runner) goLive(l *live, prepare func(*live) error, run func(context.Con
 	ctx, cancel := context.WithCancelCause(r.term)
 	l.project = l.rec.Project
 	l.subjects.PerKey = 1
+	l.ctx = ctx
 	l.cancel = cancel
 	l.reports = make(chan app.ReleaseReport)
 	l.done = make(chan struct{})
@@ -208,7 +210,7 @@ func (r *Runner) resume(rec record) error {
 			resumed()
 			r.supervise(ctx, l)
 			return
-		case isOfLeader && r.confirmRestore(l) && l.seal().isComplete(rec.Planned):
+		case isOfLeader && r.confirmRestore(l) && l.seal().isComplete(rec):
 			resumed()
 			l.endTurn()
 			r.conclude(l, r.awaitVerdict(ctx, l.seal()))
@@ -242,6 +244,8 @@ func (r *Runner) conclude(l *live, err error) {
 		}
 		r.awaitRollouts(r.undo(l))
 		r.adviseOnData(l)
+		r.awaitMigrations(l, errors.Is(err, errClientLeft))
+		err = r.withStrandedApps(l, err)
 	}
 
 	if err != nil && r.term.Err() != nil {

@@ -73,6 +73,7 @@ func (r *Runner) Reserve(ctx context.Context, req app.ReleaseReservation, print 
 		return r.endReservation(op, err)
 	}
 
+	op.SetStep("Its command is planning, building, or waiting for an answer")
 	own := &reservation{op: op, release: release, taken: make(chan struct{})}
 	r.mu.Lock()
 	r.reservations[d.ID] = own
@@ -118,6 +119,7 @@ func (r *Runner) newLocal(ctx context.Context, rec record) (*live, error) {
 	if reserved == nil {
 		return r.newClaimed(ctx, rec)
 	}
+	reserved.op.SetStep("")
 	return &live{rec: rec, op: reserved.op, turn: reserved.release}, nil
 }
 

@@ -185,7 +185,7 @@ func (r *Runner) supervise(ctx context.Context, l *live) {
 	case err != nil, report.Progress == app.ReleaseSucceeded:
 	case report.Progress == app.ReleaseFailed:
 		err = errors.New(cmp.Or(report.Error, "the command has failed"))
-	case report.Progress == app.ReleaseSent, j.isComplete(rec.Planned):
+	case report.Progress == app.ReleaseSent, j.isComplete(rec):
 		l.endTurn() // a canary may wait for days, and a deploy may be needed to repair a rollout
 		err = r.awaitVerdict(ctx, j)
 		l.edit(func(rec *record) { rec.Unattended = err != nil })

@@ -133,9 +133,9 @@ func (p reversal) want(now app.App) app.App {
 	return rebase(before, written, now)
 }
 
-// isComplete reports whether the brain has got all that a release had to say about these apps.
-func (j journal) isComplete(apps []string) bool {
-	for _, name := range apps {
+// isComplete reports whether the brain has got all that a release had to say about the apps that it has planned.
+func (j journal) isComplete(rec record) bool {
+	for _, name := range rec.Planned {
 		i := j.index(subject{ofApp, name})
 		if i < 0 || j[i].After == nil || j[i].After.App == nil {
 			return false
@@ -143,7 +143,8 @@ func (j journal) isComplete(apps []string) bool {
 
 		before := j[i].Before.App
 		after := j[i].After.App
-		waitsForStart := after.Stopped && (before == nil || !before.Stopped)
+		_, isConverting := rec.Converting[name] // it was stopped outside of the journal
+		waitsForStart := after.Stopped && (before == nil || !before.Stopped || isConverting)
 		isUnchanged := before != nil && before.Revision == after.Revision && len(appdiff.Diff(*before, *after)) == 0
 		if waitsForStart || isUnchanged {
 			return false

@@ -322,6 +322,7 @@ func (m *Manager) copyData(ctx context.Context, o order) (app.Project, error) {
 		return o.project, fmt.Errorf("%w: %w", errNotCopied, err)
 	}
 
+	notes := slices.Concat(copied.Notes, m.takeWarnings(o.project.Name))
 	return m.edit(o.project.Name, func(p *app.Project) {
 		earlier := slices.DeleteFunc(slices.Clone(p.Fork.Data), func(old app.ForkedData) bool { // the fork keeps these volumes
 			return slices.ContainsFunc(copied.Data, func(d app.ForkedData) bool { return d.To == old.To })
@@ -329,7 +330,7 @@ func (m *Manager) copyData(ctx context.Context, o order) (app.Project, error) {
 		p.Fork.Source = o.project.Fork.Source
 		p.Fork.Data = slices.Concat(earlier, copied.Data)
 		p.Fork.DataAt = copied.At
-		p.Fork.Notes = slices.Clone(copied.Notes)
+		p.Fork.Notes = notes
 		for _, d := range earlier {
 			p.Fork.Notes = append(p.Fork.Notes, fmt.Sprintf("volume %s wasn't refreshed, because the parent skips it or no longer mounts it", d.To))
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"lattice/app"
 	"lattice/operations"
@@ -19,10 +20,17 @@ func (m *Manager) operate(
 		Projects: []string{f.Parent},
 		Subject:  fmt.Sprintf("%s as %s", f.Parent, o.project.Name),
 		NoEvent:  true,
-		Print:    progress,
 	}
 	if kind == app.OperationRefresh {
 		spec.Subject = "fork " + o.project.Name
+	}
+
+	spec.Print = func(line string) {
+		if warning, isWarning := strings.CutPrefix(line, "warning: "); isWarning {
+			m.addWarning(o.project.Name, warning)
+			return
+		}
+		progress(strings.TrimSuffix(line, "."))
 	}
 
 	copiesCurrentData := f.Source == app.ForkSource{}
@@ -63,4 +71,22 @@ func (m *Manager) withCurrentParent(ctx context.Context, o order) (order, error)
 	p := o.project
 	p.Fork = new(*p.Fork)
 	return m.prepare(ctx, p)
+}
+
+// addWarning keeps a warning about the data that a fork's job is copying, until takeWarnings is called.
+func (m *Manager) addWarning(name, text string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if j := m.jobs[name]; j != nil {
+		j.warnings = append(j.warnings, text)
+	}
+}
+
+func (m *Manager) takeWarnings(name string) (all []string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if j := m.jobs[name]; j != nil {
+		all, j.warnings = j.warnings, nil
+	}
+	return all
 }

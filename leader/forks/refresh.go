@@ -71,7 +71,10 @@ func (m *Manager) Refresh(ctx context.Context, name string, source app.ForkSourc
 			return err
 		}
 
-		_, notReopened := m.edit(name, func(p *app.Project) { p.Fork.State = before.State })
+		if !before.IsOpen() {
+			return err
+		}
+		_, notReopened := m.edit(name, func(p *app.Project) { p.Fork.State = app.ForkStarting }) // it's ready once it has the error
 		return errors.Join(fmt.Errorf("%w: %w", errNotCopied, err), notReopened)
 	})
 	return m.Get(ctx, name)

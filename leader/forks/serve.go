@@ -39,6 +39,7 @@ type job struct {
 	cancel   context.CancelFunc
 	done     chan struct{}
 	progress string
+	warnings []string
 }
 
 // Serve lets jobs use a handler of the API, and removes expired forks, until ctx ends.

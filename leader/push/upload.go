@@ -50,6 +50,9 @@ func (s *Server) Upload(ctx context.Context, user string, r api.DeployUpload, fi
 	}()
 
 	_, err = io.Copy(to, files)
+	if err != nil && ctx.Err() != nil { // otherwise it would wait for its turn, only to fail
+		_ = s.cfg.Deploys.Cancel(app.PrincipalFromContext(ctx), d.ID) // it may have ended
+	}
 	to.CloseWithError(err) // the deploy reports an error
 	return d, nil
 }

@@ -284,7 +284,7 @@ func (b *Backups) backUpVolumes(ctx context.Context, project string) (err error)
 		}
 
 		sources := b.sources(req)
-		if b.awaitsCells(set[0].Backups.NextAt, sources) || b.isReplacingData(project) {
+		if b.awaitsCells(set[0].Backups.NextAt, sources) || b.awaitsNewData(project, set[0].Backups.NextAt) {
 			continue
 		}
 
@@ -320,7 +320,7 @@ func (b *Backups) backUpScope(ctx context.Context, scope app.BackupScope) error 
 
 	sources := b.sources(api.BackupRequest{BackupScope: scope})
 	kind := "project"
-	if b.awaitsCells(p.NextAt, sources) || b.isReplacingData(scope.Project) {
+	if b.awaitsCells(p.NextAt, sources) || b.awaitsNewData(scope.Project, p.NextAt) {
 		return nil
 	}
 	if scope.Cluster {
@@ -346,9 +346,10 @@ func (b *Backups) backUpScope(ctx context.Context, scope app.BackupScope) error 
 	})
 }
 
-// isReplacingData reports whether a project's planned backups stay due, because its volumes are about to be others.
-func (b *Backups) isReplacingData(project string) bool {
-	return b.cfg.Operations.IsClaimed(project, operations.Data)
+// awaitsNewData reports whether a project's planned backup stays due, because its volumes are about to be others. After a while it joins
+// the queue all the same, so that one restore after another can't keep it away in silence.
+func (b *Backups) awaitsNewData(project string, due time.Time) bool {
+	return b.cfg.Operations.IsClaimed(project, operations.Data) && time.Since(due) < operations.StuckAfter
 }
 
 // runPlan makes the planned backups of a project, or with "" of the cluster, and emits an event for each that fails.

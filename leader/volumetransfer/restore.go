@@ -13,6 +13,7 @@ import (
 	"lattice/app"
 	"lattice/app/sessions"
 	"lattice/internal/backoff"
+	"lattice/operations"
 	"lattice/scheduler/volumes"
 )
 
@@ -74,6 +75,9 @@ func (b *Backups) restore(
 		received++
 	}
 
+	if err := operations.ClaimNow(ctx); err != nil {
+		return result, err
+	}
 	for _, backup := range backups { // that has taken a while
 		if v, err := b.planRestore(backup, req); err != nil && slices.Contains(replaced, v.Replaces) {
 			return result, err

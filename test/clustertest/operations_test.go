@@ -54,6 +54,9 @@ func TestOperationsMeet(t *testing.T) {
 		"new leader":         (*busyShop).testClaimOutlastsItsLeader,
 		"cancelled build":    (*busyShop).testCancelledReservationChangesNothing,
 		"lost in conversion": (*busyShop).testAbandonedConversionStartsItsApps,
+		"lost migration":     (*busyShop).testLostClientsMigrationIsAwaited,
+		"cancelled up":       (*busyShop).testCancellationReachesTheClient,
+		"fork between":       (*busyShop).testForkKeepsItsPlace,
 		"other project":      (*busyShop).testOperationsStayInTheirProjects,
 	} {
 		runVirtual(t, name, func(t *testing.T) { test(newBusyShop(t)) })
@@ -118,21 +121,23 @@ func inBackground(work func() error) <-chan error {
 }
 
 // up does what 'ltc compose up -d' does.
-func (c *busyShop) up(version int) <-chan error {
+func (c *busyShop) up(version int) <-chan error { return c.upIn(c.context(), version) }
+
+func (c *busyShop) upIn(ctx context.Context, version int) <-chan error {
 	files := c.load(version)
 	return inBackground(func() error {
 		e := c.engine()
-		end, err := e.Reserve(c.context(), files)
+		end, err := e.Reserve(ctx, files)
 		if err != nil {
 			return err
 		}
 		defer end()
 
-		d, err := e.Prepare(c.context(), files, apply.Options{})
+		d, err := e.Prepare(ctx, files, apply.Options{})
 		if err != nil {
 			return err
 		}
-		return e.Up(c.context(), d)
+		return e.Up(ctx, d)
 	})
 }
 
@@ -335,4 +340,43 @@ func (c *busyShop) testOperationsStayInTheirProjects() {
 		c.t.Errorf("a viewer can cancel it: %v", err)
 	}
 	check(c.t, <-running)
+}
+
+func (c *busyShop) testLostClientsMigrationIsAwaited() {
+	ctx, leave := context.WithCancelCause(c.context())
+	first := c.upIn(ctx, 2)
+	leave(client.ErrDetached)
+	<-first
+
+	check(c.t, <-c.up(3))
+	if got := c.joined(&c.steps); got != "begin-1 end-1 begin-2 end-2 begin-3 end-3" {
+		c.t.Errorf("the migrations ran as %s", got)
+	}
+}
+
+func (c *busyShop) testCancellationReachesTheClient() {
+	running := c.up(2)
+	id := c.newest(app.OperationDeploy, app.OperationRunning).ID
+	check(c.t, c.CancelOperation(c.t.Context(), id))
+
+	began := time.Now()
+	if err := <-running; err == nil || time.Since(began) > app.ReleaseLease {
+		c.t.Errorf("after %v, the command ends with %v", time.Since(began), err)
+	}
+	must(c.FollowDeploy(c.t.Context(), id, func(text string) { c.note(&c.output, text) }))(c.t)
+	c.expectOutput("migrate.shop is still running")
+}
+
+func (c *busyShop) testForkKeepsItsPlace() {
+	first := c.up(2)
+	must(c.CreateFork(c.t.Context(), "shop", app.ForkRequest{Name: "staging"}))(c.t)
+	time.Sleep(time.Second)
+	second := c.up(3)
+
+	check(c.t, errors.Join(<-first, <-second))
+	f := must(c.AwaitFork(c.t.Context(), "staging", ignoreStep))(c.t)
+	if f.State != app.ForkReady || time.Since(f.DataAt) < 2*time.Minute {
+		c.t.Errorf("the fork is %s, with data from %v, which must be from before the last migration", f.State, f.DataAt)
+	}
+	c.expectVersion("staging", 2)
 }

@@ -7,7 +7,7 @@ export const keepSession = (session) => localStorage.setItem('session', session.
 export const forgetSession = () => localStorage.removeItem('session');
 
 function send(method, path, body, signal) {
-  const headers = { 'X-Lattice': '1' };
+  const headers = { 'X-Lattice': '1', 'Lattice-Detach': 'true' };
   if (token()) headers.Authorization = 'Bearer ' + token();
   if (body !== undefined) headers['Content-Type'] = 'application/json';
   return fetch('/api/v1' + path, { method, signal, headers, cache: 'no-store', body: JSON.stringify(body) });

@@ -1,0 +1,53 @@
+package deploys
+
+import (
+	"slices"
+
+	"lattice/app"
+	"lattice/internal/changes"
+)
+
+// awaitMigrations deals with the migrations that an undone release has started, and that are still running. If its client has merely
+// left, the release keeps its claim until they end or it is cancelled, so that the next operation doesn't cut them short.
+func (r *Runner) awaitMigrations(l *live, hasLostClient bool) {
+	var all []app.App
+	statuses, _ := r.cfg.Apps.StatusesOf(r.cfg.Scheduler.AppNames(l.project))
+	for _, s := range statuses {
+		all = append(all, s.App)
+	}
+
+	for _, e := range l.content().journal.apps() {
+		i := slices.IndexFunc(all, func(a app.App) bool { return a.Name == e.Name })
+		if i < 0 || !isOneShot(all[i], all) || !r.read("", e.subject).Running {
+			continue
+		}
+
+		if hasLostClient {
+			l.printf("Waiting until %s has completed.", e.Name)
+			l.op.SetStep("Its command has ended, but " + e.Name + " is still running")
+			r.awaitExit(l, e.subject)
+		}
+		if r.read("", e.subject).Running {
+			l.printf("warning: %s is still running, and the next deploy may replace it halfway; 'ltc stop %[1]s' stops it", e.Name)
+		}
+	}
+}
+
+// awaitExit waits until an app has no running instance, or the release is cancelled.
+func (r *Runner) awaitExit(l *live, s subject) {
+	feed := r.cfg.Apps.Subscribe(changes.Key{Kind: changes.App, Name: s.Name})
+	defer feed.Close()
+
+	for {
+		changed := feed.Changed()
+		if !r.read("", s).Running {
+			return
+		}
+
+		select {
+		case <-changed:
+		case <-l.ctx.Done():
+			return
+		}
+	}
+}
