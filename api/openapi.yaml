@@ -13187,6 +13187,10 @@ components:
           description: for each app that will get new containers, or run again.
           type: array
           items: {$ref: '#/components/schemas/DataUse'}
+        migrations:
+          description: the services whose completion other services wait for.
+          type: array
+          items: {type: string}
         converting:
           description: '`converting` has the apps that the client will stop while it moves their data between a directory and a volume. If the release fails before it has changed them, the brain starts them again.'
           type: array

@@ -27,6 +27,8 @@ type ReleaseRequest struct {
 
 	Data []DataUse `json:"data,omitempty"` // for each app that will get new containers, or run again
 
+	Migrations []string `json:"migrations,omitempty"` // the services whose completion other services wait for
+
 	// Converting has the apps that the client will stop while it moves their data between a directory and a volume. If the release
 	// fails before it has changed them, the brain starts them again.
 	Converting []string `json:"converting,omitempty"`

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"lattice/api"
 	"lattice/app"
 	"lattice/internal/backoff"
 )
@@ -55,6 +54,9 @@ func (d *Deployment) releaseRequests(trigger app.DeployTrigger) map[string]*app.
 			r.Removed = append(r.Removed, s.App)
 		} else if s.changes() {
 			r.Changed = append(r.Changed, s.App)
+		}
+		if s.oneShot {
+			r.Migrations = append(r.Migrations, s.App)
 		}
 		if startsNewVersion(s) || (s.oneShot && slices.ContainsFunc(d.Steps, startsNewVersion)) {
 			r.Data = append(r.Data, s.Want.DataUse())
@@ -106,10 +108,6 @@ func (e *Engine) beginRelease(ctx context.Context, d *Deployment, trigger app.De
 		}
 
 		made, err := e.Brain.BeginRelease(ctx, request)
-		if errors.Is(err, api.ErrMalformed) && len(request.Converting) > 0 { // a brain of version 0.3.0 doesn't know the field
-			request.Converting = nil
-			made, err = e.Brain.BeginRelease(ctx, request)
-		}
 		if err != nil {
 			return nil, r.end(ctx, app.ReleaseFailed, fmt.Errorf("begin a release of %s: %w", project, err))
 		}

@@ -45,7 +45,7 @@ var meetings = map[Claim]map[Claim]outcome{
 	Removal: {Deploy: cancel, Planned: cancel, Data: wait, Copy: wait, Capture: wait, Stop: wait, Removal: wait},
 }
 
-// StuckAfter is how long a change of apps can keep a copy of the data waiting. A deploy may hang for hours, and must not starve the backups.
+// StuckAfter is how long a change of apps can keep a copy of the data waiting. A deploy may hang for hours, and must not starve backups.
 const StuckAfter = 10 * time.Minute
 
 // patience has the limited waits of meetings: how long the first claim has to have been held until the other one proceeds beside it.

@@ -91,6 +91,13 @@ func (c *Client) ReserveRelease(ctx context.Context, r app.ReleaseReservation, c
 
 // BeginRelease begins a release whose changes the caller makes with app.WithReleaseKey. The result is zero if no release is needed.
 func (c *Client) BeginRelease(ctx context.Context, r app.ReleaseRequest) (app.Deploy, error) {
+	d, err := call(ctx, c, api.BeginRelease, r)
+	if !errors.Is(err, api.ErrMalformed) {
+		return d, err
+	}
+
+	r.Migrations = nil // a brain of version 0.3.0 knows neither field
+	r.Converting = nil
 	return call(ctx, c, api.BeginRelease, r)
 }
 

@@ -267,6 +267,7 @@ func (r *Runner) finish(l *live, err error) app.Deploy {
 	rec.EndedAt = time.Now().UTC()
 	rec.Before = nil
 	rec.Planned = nil
+	rec.Migrations = nil
 	rec.Converting = nil
 	rec.Failure = ""
 	rec.CancelledByAdmin = false

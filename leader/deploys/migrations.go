@@ -3,22 +3,15 @@ package deploys
 import (
 	"slices"
 
-	"lattice/app"
 	"lattice/internal/changes"
 )
 
 // awaitMigrations deals with the migrations that an undone release has started, and that are still running. If its client has merely
 // left, the release keeps its claim until they end or it is cancelled, so that the next operation doesn't cut them short.
 func (r *Runner) awaitMigrations(l *live, hasLostClient bool) {
-	var all []app.App
-	statuses, _ := r.cfg.Apps.StatusesOf(r.cfg.Scheduler.AppNames(l.project))
-	for _, s := range statuses {
-		all = append(all, s.App)
-	}
-
+	migrations := l.record().Migrations
 	for _, e := range l.content().journal.apps() {
-		i := slices.IndexFunc(all, func(a app.App) bool { return a.Name == e.Name })
-		if i < 0 || !isOneShot(all[i], all) || !r.read("", e.subject).Running {
+		if !slices.Contains(migrations, e.Name) || !r.read("", e.subject).Running {
 			continue
 		}
 

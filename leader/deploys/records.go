@@ -50,6 +50,7 @@ type record struct {
 	Crashed string        `json:"crashed,omitempty"` // the app for which it was revoked
 	Before  []formerEntry `json:"before,omitempty"`
 
+	Migrations []string          `json:"migrations,omitempty"` // see app.ReleaseRequest
 	Converting map[string]uint64 `json:"converting,omitempty"` // the revisions of the running apps in app.ReleaseRequest.Converting
 
 	CancelledByAdmin bool `json:"cancelled_by_admin,omitempty"`

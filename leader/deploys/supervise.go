@@ -28,6 +28,7 @@ func (r *Runner) Begin(ctx context.Context, req app.ReleaseRequest) (app.Deploy,
 		rec.Apps = slices.Concat(req.Changed, req.Removed)
 		rec.Planned = req.Changed
 		rec.Members = req.Apps
+		rec.Migrations = req.Migrations
 		rec.SourceDigest = digestOf(req.Source)
 		if req.Source == nil && who.Deploy != nil { // it only changes images
 			rec.SourceDigest = ""
@@ -89,7 +90,8 @@ func (r *Runner) Begin(ctx context.Context, req app.ReleaseRequest) (app.Deploy,
 const maxDependencies = 5000
 
 func validateRelease(req app.ReleaseRequest) error {
-	names := slices.Concat(req.Apps, req.Changed, req.Removed, req.Converting)
+	names := slices.Concat(req.Apps, req.Changed, req.Removed)
+	subsets := slices.Concat(req.Migrations, req.Converting)
 	needs := 0
 	for _, u := range req.Data {
 		needs += len(u.Needs)
@@ -109,11 +111,11 @@ func validateRelease(req app.ReleaseRequest) error {
 		return app.Invalid("a release needs a key, and the trigger up or apply")
 	case excerpt(req.Name, maxSubjectBytes) != req.Name:
 		return app.Invalid("invalid name %.100q: use a-z, 0-9 and hyphens", req.Name)
-	case len(names) > 2*maxEntries:
+	case len(names) > 2*maxEntries, len(subsets) > 2*maxEntries:
 		return app.Invalid("a release can have at most %d apps: deploy them in several sets", maxEntries)
 	case len(req.Data) > maxEntries, needs > maxDependencies:
 		return app.Invalid("the apps of a release can have at most %d dependencies: deploy them in several sets", maxDependencies)
-	case slices.ContainsFunc(names, isForeign), slices.ContainsFunc(req.Data, isMalformed):
+	case slices.ContainsFunc(slices.Concat(names, subsets), isForeign), slices.ContainsFunc(req.Data, isMalformed):
 		return app.Invalid("a release of the project %.100q can only have apps of that project", req.Project)
 	case req.Source != nil:
 		if err := req.Source.Validate(); err != nil {
@@ -312,7 +314,7 @@ func (r *Runner) revoke(id, crashed string, why error) error {
 	}
 	defer op.End(nil)
 	if _, err := op.Claim(r.term); err != nil {
-		return errStopping
+		return err
 	}
 
 	rec, _ = r.records.Get(id)

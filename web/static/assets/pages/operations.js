@@ -34,13 +34,13 @@ function Row({ o, reload }) {
     <td class="wrap">
       <b>${o.kind}</b> of ${targetOf(o)}
       ${o.release && html` <a href=${`/projects/${o.projects[0]}/deploys/${o.id}`}>release ${o.release}</a>`}
-      ${detail && html`<div class="muted small lines">${detail}</div>`}
+      <div class="muted small">
+        ${o.user || 'Lattice'},
+        <time datetime=${o.created_at} title=${moment(o.created_at)}>${since(o.created_at)} ago</time>
+      </div>
+      ${detail && html`<div class="small lines">${detail}</div>`}
     </td>
     <td><span class="tag ${tones[o.state] ?? ''}">${o.state}</span></td>
-    <td class="hide-s">${o.user || 'Lattice'}</td>
-    <td class="hide-s">
-      <time datetime=${o.created_at} title=${moment(o.created_at)}>${since(o.created_at)} ago</time>
-    </td>
     <td class="right">
       ${
         isOpen(o) &&
@@ -60,13 +60,7 @@ function Row({ o, reload }) {
 export function Operations() {
   const [{ value: all, error }, reload] = usePolled('/operations', POLL_MS);
   const shown = all && [...all.filter(isOpen), ...all.filter((o) => !isOpen(o)).slice(0, MAX_ROWS)];
-  const columns = [
-    'Operation',
-    'State',
-    html`<span class="hide-s">By</span>`,
-    html`<span class="hide-s">Began</span>`,
-    html`<span class="sr">Actions</span>`,
-  ];
+  const columns = ['Operation', 'State', html`<span class="sr">Actions</span>`];
 
   return html`<${Head}
       title="Operations"
