@@ -113,7 +113,7 @@ func alertCommandsInSource(t *testing.T) (commands []string) {
 		}
 		return err
 	}
-	for _, dir := range []string{"app", "cells", "diagnose", "logs", "node", "registry", "router", "scheduler"} {
+	for _, dir := range []string{"app", "cells", "diagnose", "leader", "logs", "node", "registry", "router", "scheduler"} {
 		if err := filepath.WalkDir("../../"+dir, visit); err != nil {
 			t.Fatal(err)
 		}

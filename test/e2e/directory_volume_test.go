@@ -150,25 +150,46 @@ services:
 	disturb("mount", afterTheCopy, runTask)
 	disturb("mount", atTheRemoval, startAndStop)
 
-	// The directory gets the backup's data, and then the volume gets its newer data back.
+	// A restore that arrives during a conversion waits for it, and then brings the volume back.
 	h.ltc("volume", "backups", "passphrase", "--save-to", filepath.Join(t.TempDir(), "passphrase"))
 	h.ltc("volume", "backup", "db.shop")
 	write()
 	h.ltc("volume", "restore", "--force", "db.shop", "latest")
-	undo := func() {
+	undoArgs := func() []string {
+		t.Helper()
 		for _, v := range h.volumes() {
 			if v.IsSetAside() {
-				h.ltc("volume", "restore", "--force", "--undo", v.ID)
+				return []string{"volume", "restore", "--force", "--undo", v.ID}
 			}
 		}
+		t.Fatal("no volume is set aside")
+		return nil
 	}
-	disturb("mount", afterTheCopy, undo)
-
-	h.ltc(compose("up", "-d", "--directories", "mount")...)
+	h.ltc(undoArgs()...)
 	write()
 
-	// The volume that comes back is older than the directory, and was once made from it.
-	disturb("volume", afterTheCopy, undo)
+	restore := h.command(h.binary, undoArgs()...)
+	queueRestore := func() {
+		if err := restore.Start(); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { restore.Process.Kill() })
+		eventually(t, 20*time.Second, "the restore waits", func() string {
+			if out := h.ltc("operation", "list"); !strings.Contains(out, string(app.OperationWaiting)) {
+				return out
+			}
+			return ""
+		})
+	}
+	if out, err := h.ltcHeldAt(afterTheCopy, "db.shop", queueRestore, compose("up", "-d", "--directories", "mount")...); err != nil {
+		t.Fatalf("a conversion with a restore behind it: %v\n%s", err, out)
+	}
+	if err := restore.Wait(); err != nil {
+		t.Fatalf("the restore after the conversion: %v", err)
+	}
+	write()
+
+	// The volume that has come back is older than the directory, and was once made from it.
 	h.refuses("would replace the data that was restored", compose("up", "-d", "--directories", "volume")...)
 	write()
 	h.run("grep", "-qx", written, dir+"/data/log")
@@ -179,11 +200,8 @@ services:
 	h.refuses("'ltc volume remove data.shop'", compose("up", "-d", "--directories", "volume")...)
 	h.ltc("volume", "remove", "--force", "data.shop")
 
-	// The volume comes back while a second attempt is removing what the first has left.
+	// A second attempt removes what the first has left.
 	disturb("volume", afterTheCopy, runTask)
-	disturb("volume", atTheRemoval, undo)
-	h.refuses("would replace the data that was restored", compose("up", "-d", "--directories", "volume")...)
-	h.ltc("volume", "remove", "--force", "data.shop")
 	h.ltc(compose("up", "-d", "--directories", "volume")...)
 	write()
 }
