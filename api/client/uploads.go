@@ -41,11 +41,7 @@ func upload[Out any](ctx context.Context, c *Client, e api.Endpoint[api.None, Ou
 	body, w := io.Pipe()
 	written := make(chan error, 1)
 	go func() {
-		z, _ := gzip.NewWriterLevel(w, gzip.BestSpeed) // the level is valid
-		err := write(z)
-		if err == nil {
-			err = z.Close()
-		}
+		err := writeCompressed(w, write)
 		w.CloseWithError(err)
 		written <- err
 	}()
@@ -56,4 +52,12 @@ func upload[Out any](ctx context.Context, c *Client, e api.Endpoint[api.None, Ou
 		return out, failed
 	}
 	return out, err
+}
+
+func writeCompressed(w io.Writer, write func(io.Writer) error) error {
+	z, _ := gzip.NewWriterLevel(w, gzip.BestSpeed) // the level is valid
+	if err := write(z); err != nil {
+		return err
+	}
+	return z.Close()
 }

@@ -125,11 +125,10 @@ func readLenient(c *gin.Context, v any) error {
 		b := getBuffer()
 		defer putBuffer(b)
 
-		_, err := b.ReadFrom(r)
-		if err == nil {
-			err = json.Unmarshal(b.Bytes(), v)
+		if _, err := b.ReadFrom(r); err != nil {
+			return decodeError(err, v)
 		}
-		if err != nil {
+		if err := json.Unmarshal(b.Bytes(), v); err != nil {
 			return decodeError(err, v)
 		}
 		return nil

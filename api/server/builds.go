@@ -55,13 +55,14 @@ func (s *server) listBuilds(*gin.Context) ([]app.Task, error) {
 func (s *server) uploadSource(c *gin.Context) error {
 	most := s.cfg.Builds.MaxSourceBytes()
 	t, err := s.cfg.Tasks.Task(c.Param("name"))
-	if err == nil {
-		err = callerOf(c).CheckSession(t)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		err = s.cfg.Builds.UploadSource(c.Request.Context(), t.Name, http.MaxBytesReader(c.Writer, c.Request.Body, most))
+	if err := callerOf(c).CheckSession(t); err != nil {
+		return err
 	}
 
+	err = s.cfg.Builds.UploadSource(c.Request.Context(), t.Name, http.MaxBytesReader(c.Writer, c.Request.Body, most))
 	var big *http.MaxBytesError
 	if errors.As(err, &big) {
 		err = api.Errorf(api.ErrTooLarge,

@@ -110,21 +110,28 @@ func (s *server) acceptReport(c *gin.Context) {
 		}()
 	}
 
-	err := readLenient(c, &r)
-	if err == nil && r.Cell != c.Param("id") {
-		err = app.Invalid("the report of cell %.100q was sent to the path of cell %.100q", r.Cell, c.Param("id"))
+	if err := readReport(c, &r); err != nil {
+		s.respondError(c, err)
+		return
+	}
+	s.respond(c, http.StatusNoContent, nil, s.cfg.Cells.Report(r))
+}
+
+// readReport reads a report, and checks that it only concerns the cell in the request's path.
+func readReport(c *gin.Context, r *wire.CellReport) error {
+	if err := readLenient(c, r); err != nil {
+		return err
+	}
+	if r.Cell != c.Param("id") {
+		return app.Invalid("the report of cell %.100q was sent to the path of cell %.100q", r.Cell, c.Param("id"))
 	}
 
 	for _, in := range r.Instances {
-		if err == nil && in.Cell != r.Cell {
-			err = app.Invalid("the report of cell %.100q contains an instance of cell %.100q", r.Cell, in.Cell)
+		if in.Cell != r.Cell {
+			return app.Invalid("the report of cell %.100q contains an instance of cell %.100q", r.Cell, in.Cell)
 		}
 	}
-
-	if err == nil {
-		err = s.cfg.Cells.Report(r)
-	}
-	s.respond(c, http.StatusNoContent, nil, err)
+	return nil
 }
 
 func (s *server) logCursors(c *gin.Context, guids []string) (map[string]uint64, error) {

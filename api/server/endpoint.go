@@ -70,20 +70,27 @@ func withInput[In, Out any](e api.Endpoint[In, Out], respond func(*server, *gin.
 
 	return route{e.Target, func(s *server, c *gin.Context) {
 		var in In
-		err := readInput(c, e.Operation, &in)
-		if err == nil { // a caller can hold the body back until they have lost their rights
-			err = context.Cause(callerContext(c))
-		}
-		if err == nil && e.Subjects != nil {
-			err = s.checkSubjects(c, e.Subjects(in))
-		}
-		if err != nil {
+		if err := readAllowedInput(s, c, e, &in); err != nil {
 			auditOf(c).refused = true
 			s.respondError(c, err)
 			return
 		}
 		respond(s, c, in)
 	}}
+}
+
+// readAllowedInput reads the request's input, and checks the caller's rights to what the input names.
+func readAllowedInput[In, Out any](s *server, c *gin.Context, e api.Endpoint[In, Out], in *In) error {
+	if err := readInput(c, e.Operation, in); err != nil {
+		return err
+	}
+	if err := context.Cause(callerContext(c)); err != nil { // a caller can hold the body back until they have lost their rights
+		return err
+	}
+	if e.Subjects == nil {
+		return nil
+	}
+	return s.checkSubjects(c, e.Subjects(*in))
 }
 
 func inOut[In, Out any](e api.Endpoint[In, Out], handle func(*gin.Context, In) (Out, error)) route {

@@ -19,12 +19,13 @@ const sessionTokenKey = "session"
 
 // login creates a session. Anyone can call it, so attempts are rate-limited.
 func (s *server) login(c *gin.Context) {
-	var r api.LoginRequest
-	err := checkSameSite(c.Request)
-	if err == nil {
-		err = readStrict(c, &r)
+	if err := checkSameSite(c.Request); err != nil {
+		s.respondError(c, err)
+		return
 	}
-	if err != nil {
+
+	var r api.LoginRequest
+	if err := readStrict(c, &r); err != nil {
 		s.respondError(c, err)
 		return
 	}

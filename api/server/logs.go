@@ -67,13 +67,18 @@ func (s *server) showDebugLogs(c *gin.Context) {
 // streamLogs streams the lines of apps. Explicitly named apps must exist.
 func (s *server) streamLogs(c *gin.Context, named []string, apps func(string) bool) {
 	opt, err := logOptions(c)
-	for i := 0; err == nil && i < len(named); i++ {
-		err = s.checkLog(callerOf(c), named[i])
+	if err != nil {
+		s.respondError(c, err)
+		return
+	}
+	for _, name := range named {
+		if err := s.checkLog(callerOf(c), name); err != nil {
+			s.respondError(c, err)
+			return
+		}
 	}
 
-	if err == nil {
-		apps, err = s.readableLogs(callerOf(c), named, apps)
-	}
+	apps, err = s.readableLogs(callerOf(c), named, apps)
 	if err != nil {
 		s.respondError(c, err)
 		return

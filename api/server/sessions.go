@@ -61,15 +61,20 @@ func (s *server) execApp(c *gin.Context) {
 }
 
 func (s *server) execTask(c *gin.Context) {
-	var place app.Instance
-	t, err := s.cfg.Tasks.Task(c.Param("name"))
-	if err == nil {
-		err = callerOf(c).CheckSession(t)
-	}
-	if err == nil {
-		place, err = s.cfg.ExecSessions.FindTask(t.Name)
-	}
+	place, err := s.findTaskContainer(callerOf(c), c.Param("name"))
 	s.serveSession(c, place, err)
+}
+
+// findTaskContainer returns the container of a task, if who may open a session in it.
+func (s *server) findTaskContainer(who app.Principal, name string) (app.Instance, error) {
+	t, err := s.cfg.Tasks.Task(name)
+	if err != nil {
+		return app.Instance{}, err
+	}
+	if err := who.CheckSession(t); err != nil {
+		return app.Instance{}, err
+	}
+	return s.cfg.ExecSessions.FindTask(t.Name)
 }
 
 // serveSession runs a session. Once the WebSocket is established, errors are

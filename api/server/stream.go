@@ -182,13 +182,7 @@ func (s *stream) flush() error {
 		return io.ErrClosedPipe
 	}
 
-	s.extendDeadline(streamStallTimeout)
-	_, err := s.w.Write(s.buf.Bytes())
-	s.buf.Reset()
-	if err == nil {
-		err = s.w.Flush()
-	}
-	if err != nil {
+	if err := s.writeBuffer(); err != nil {
 		s.failed = true
 		s.heartbeatTimer.Stop()
 		s.cancel(err)
@@ -199,6 +193,16 @@ func (s *stream) flush() error {
 	now := time.Now()
 	s.heartbeatTimer.Reset(now.Add(s.heartbeatInterval).Truncate(s.heartbeatInterval / 16).Sub(now))
 	return nil
+}
+
+func (s *stream) writeBuffer() error {
+	defer s.buf.Reset()
+
+	s.extendDeadline(streamStallTimeout)
+	if _, err := s.w.Write(s.buf.Bytes()); err != nil {
+		return err
+	}
+	return s.w.Flush()
 }
 
 // close releases the connection for the next request.

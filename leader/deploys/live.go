@@ -234,10 +234,20 @@ func (r *Runner) resume(rec record) error {
 
 // conclude ends a release, after undoing it unless err is nil. If the term is over, the next term does that.
 func (r *Runner) conclude(l *live, err error) {
-	if err == nil {
-		err = r.commitVariables(l)
+	if err != nil {
+		r.fail(l, err)
+		return
 	}
-	if err != nil && r.term.Err() == nil && len(l.seal())+len(l.record().Converting) > 0 {
+	if err := r.commitVariables(l); err != nil {
+		r.fail(l, err)
+		return
+	}
+	r.finish(l, nil)
+}
+
+// fail undoes a release, and ends it with err.
+func (r *Runner) fail(l *live, err error) {
+	if r.term.Err() == nil && len(l.seal())+len(l.record().Converting) > 0 {
 		l.edit(func(rec *record) { rec.Failure = excerpt(err.Error(), maxErrorBytes) })
 		if err := r.saveLive(l); err != nil && r.term.Err() == nil {
 			r.cfg.Log.Warn("can't record the failure of a release", "release", l.record().ID, "err", err)
@@ -248,7 +258,7 @@ func (r *Runner) conclude(l *live, err error) {
 		err = r.withStrandedApps(l, err)
 	}
 
-	if err != nil && r.term.Err() != nil {
+	if r.term.Err() != nil {
 		d := l.record().Deploy
 		d.State = app.DeployInterrupted
 		d.Error = errInterrupted.Error()

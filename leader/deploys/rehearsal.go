@@ -38,20 +38,7 @@ func (h *rehearsalHost) admit(who app.Principal, err error) (app.Principal, erro
 }
 
 func (h *rehearsalHost) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	var opened apply.Rehearsal
-	who, err := h.runner.user(h.deploy.User, h.deploy.UserID)
-	if err == nil {
-		err = h.runner.cfg.WithEngine(h.runner.term, who, func(e *apply.Engine) (err error) {
-			e.Progress = &progress{out: h.out}
-			if name := h.fork.Swap(nil); name != nil {
-				return e.CloseRehearsal(r.Context(), *name)
-			}
-			if r.URL.Path == openRehearsalPath {
-				opened, err = e.OpenRehearsal(r.Context(), h.deploy.Project, h.deploy.Number)
-			}
-			return err
-		})
-	}
+	opened, err := h.openOrClose(r)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
@@ -61,6 +48,26 @@ func (h *rehearsalHost) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		h.fork.Store(&opened.Fork)
 	}
 	_, _ = w.Write(encode(opened)) // the child notices an error
+}
+
+// openOrClose closes the rehearsal that is open, or else opens one if r asks for that.
+func (h *rehearsalHost) openOrClose(r *http.Request) (opened apply.Rehearsal, err error) {
+	who, err := h.runner.user(h.deploy.User, h.deploy.UserID)
+	if err != nil {
+		return opened, err
+	}
+
+	err = h.runner.cfg.WithEngine(h.runner.term, who, func(e *apply.Engine) (err error) {
+		e.Progress = &progress{out: h.out}
+		if name := h.fork.Swap(nil); name != nil {
+			return e.CloseRehearsal(r.Context(), *name)
+		}
+		if r.URL.Path == openRehearsalPath {
+			opened, err = e.OpenRehearsal(r.Context(), h.deploy.Project, h.deploy.Number)
+		}
+		return err
+	})
+	return opened, err
 }
 
 // childRehearsals is the apply.Rehearsals of a child.

@@ -164,10 +164,7 @@ func (r *Runner) sendFiles(ctx context.Context, req Request, to io.Writer) error
 	defer context.AfterFunc(ctx, func() { from.CloseWithError(ctx.Err()) })()
 
 	buffered := bufio.NewWriterSize(to, 64<<10)
-	err := copyTar(buffered, r.cfg.Disk.Reader(ctx, from, r.cfg.Dir))
-	if err == nil { // a stream that has failed must not look complete
-		_, err = io.WriteString(buffered, endOfFiles)
-	}
+	err := copyFiles(buffered, r.cfg.Disk.Reader(ctx, from, r.cfg.Dir))
 	from.Close()
 	<-written
 	flushErr := buffered.Flush()
@@ -178,6 +175,15 @@ func (r *Runner) sendFiles(ctx context.Context, req Request, to io.Writer) error
 		return fmt.Errorf("the files to deploy don't fit on the brain: %w; free up space there, or leave files out with .gitignore", err)
 	}
 	return fmt.Errorf("read the files to deploy: %w", err)
+}
+
+// copyFiles copies a tar archive, and marks its end. A stream that has failed gets no mark, so that it doesn't look complete.
+func copyFiles(to io.Writer, from io.Reader) error {
+	if err := copyTar(to, from); err != nil {
+		return err
+	}
+	_, err := io.WriteString(to, endOfFiles)
+	return err
 }
 
 // endOfFiles follows the tar stream, which by itself may end after any file.
@@ -213,14 +219,14 @@ func makeRoot(root string) (net.Listener, error) {
 	}
 
 	ln.SetUnlinkOnClose(false)
-	for _, name := range []string{socketName, "etc", "."} {
-		if err == nil && os.Geteuid() == 0 {
-			err = os.Chown(filepath.Join(root, name), nobody, nobody)
-		}
+	if os.Geteuid() != 0 {
+		return ln, nil
 	}
-	if err != nil {
-		ln.Close()
-		return nil, err
+	for _, name := range []string{socketName, "etc", "."} {
+		if err := os.Chown(filepath.Join(root, name), nobody, nobody); err != nil {
+			ln.Close()
+			return nil, err
+		}
 	}
 	return ln, nil
 }

@@ -256,32 +256,38 @@ func (r *Runner) Change(ctx context.Context, req Request, apps []string, change 
 	made := make(chan error, 1)
 	err = r.launch(l, func(ctx context.Context, l *live) {
 		defer context.AfterFunc(ctx, func() { cancel(context.Cause(ctx)) })()
-		err := <-made
-		if err == nil {
-			err = r.awaitVerdict(ctx, l.seal())
+		if err := <-made; err != nil {
+			r.conclude(l, err)
+			return
 		}
-		r.conclude(l, err)
+		r.conclude(l, r.awaitVerdict(ctx, l.seal()))
 	})
 	if err != nil {
 		return app.Deploy{}, err
 	}
 
+	err = r.changeImages(ctx, l, apps, change)
+	made <- err
+	return l.record().Deploy, err
+}
+
+// changeImages protects the data of the apps, calls change, and journals the images that it has replaced.
+func (r *Runner) changeImages(ctx context.Context, l *live, apps []string, change func(context.Context) error) error {
 	if err := r.protectData(ctx, l, r.dataUses(apps)); err != nil {
-		made <- err
-		return l.record().Deploy, err
+		return err
 	}
 
 	var failure error
-	err = r.journaled(l, appSubjects(apps...), func() error {
+	err := r.journaled(l, appSubjects(apps...), func() error {
 		failure = change(ctx)
 		return nil // some apps may have changed all the same
 	})
-	if err == nil {
-		err = r.editEntries(l, appSubjects(apps...), func(e *entry, _ bool) { r.limitToImage(e) })
+	if err != nil {
+		return cmp.Or(failure, err)
 	}
-	err = cmp.Or(failure, err)
-	made <- err
-	return l.record().Deploy, err
+
+	err = r.editEntries(l, appSubjects(apps...), func(e *entry, _ bool) { r.limitToImage(e) })
+	return cmp.Or(failure, err)
 }
 
 // limitToImage removes from the entry of an automatic update what others have changed while the update took place.

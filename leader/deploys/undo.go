@@ -108,12 +108,7 @@ func (r *Runner) undoEntry(ctx context.Context, l *live, e entry) {
 		}
 	}
 
-	err := r.checkUndoEntry(ctx, l.record().Deploy, e)
-	if err == nil {
-		err = r.put(ctx, e.subject, e.Before)
-	}
-
-	switch {
+	switch err := r.revertEntry(ctx, l.record().Deploy, e); {
 	case e.Type == ofSecret && errors.Is(err, app.ErrConflict): // it is new, and a revision still refers to it
 	case err != nil:
 		l.printf("warning: %s can't be reverted: %v", e.subject, err)
@@ -122,6 +117,14 @@ func (r *Runner) undoEntry(ctx context.Context, l *live, e entry) {
 	default:
 		l.printf("The %s %s was restored to its previous value.", e.Type, e.Name)
 	}
+}
+
+// revertEntry puts back what an entry has replaced, if the user of d may do that.
+func (r *Runner) revertEntry(ctx context.Context, d app.Deploy, e entry) error {
+	if err := r.checkUndoEntry(ctx, d, e); err != nil {
+		return err
+	}
+	return r.put(ctx, e.subject, e.Before)
 }
 
 // checkUndoEntry returns an error unless the failure of d may restore a secret, a drain or a tag.
@@ -168,23 +171,28 @@ func (r *Runner) restoreApp(ctx context.Context, name string, choose func(now ap
 }
 
 // undoApp carries out the reversal of an app that existed before the release.
-func (r *Runner) undoApp(ctx context.Context, l *live, p reversal) (err error) {
+func (r *Runner) undoApp(ctx context.Context, l *live, p reversal) error {
 	switch {
 	case p.recreate:
-		err = r.checkRecreate(l.record().Deploy, *p.Before.App)
-		if err == nil {
-			err = r.put(ctx, p.subject, p.Before)
+		if err := r.checkRecreate(l.record().Deploy, *p.Before.App); err != nil {
+			return err
+		}
+		if err := r.put(ctx, p.subject, p.Before); err != nil {
+			return err
 		}
 	case p.settings, p.kept != "":
-		err = r.restoreApp(ctx, p.Name, p.want)
+		if err := r.restoreApp(ctx, p.Name, p.want); err != nil {
+			return err
+		}
 	}
-	if err == nil && p.start {
-		_, err = r.cfg.Apps.SetStopped(ctx, p.Name, false)
+	if p.start {
+		if _, err := r.cfg.Apps.SetStopped(ctx, p.Name, false); err != nil {
+			return err
+		}
 	}
 
 	isExpected := l.record().Trigger.IsLocal() && !p.Before.Running // Docker doesn't bring back a container that had ended
 	switch {
-	case err != nil:
 	case p.recreate:
 		l.printf("%s was recreated.", p.Name)
 	case p.rollBack:
@@ -195,7 +203,7 @@ func (r *Runner) undoApp(ctx context.Context, l *live, p reversal) (err error) {
 	case p.now == nil && p.Before.Running:
 		l.printf("warning: %s stays removed, and its volumes are kept: deploy the earlier files to bring it back", p.Name)
 	}
-	return err
+	return nil
 }
 
 // checkRecreate returns an error unless a release may bring back an app that it has removed. An editor may remove an app

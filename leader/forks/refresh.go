@@ -119,15 +119,7 @@ func (m *Manager) refresh(ctx context.Context, o order, isScrubbed bool) error {
 		return err
 	}
 
-	o.project, err = m.copyData(ctx, o)
-	if err == nil && len(o.scrubCommands()) > 0 {
-		_, err = m.copySecrets(ctx, o)
-	}
-	if err == nil {
-		parents, _ := o.derive()
-		err = m.scrub(ctx, o, parents)
-	}
-
+	o, err = m.copyAndScrub(ctx, o)
 	hasFormerData := isScrubbed && errors.Is(err, errNotCopied) && ctx.Err() == nil
 	if err != nil && !hasFormerData {
 		return err
@@ -136,6 +128,21 @@ func (m *Manager) refresh(ctx context.Context, o order, isScrubbed bool) error {
 		return err
 	}
 	return errors.Join(err, m.finish(ctx, o, own.Apps))
+}
+
+// copyAndScrub gives the fork its parent's current data, and scrubs that. It returns the order with the fork's new record.
+func (m *Manager) copyAndScrub(ctx context.Context, o order) (_ order, err error) {
+	if o.project, err = m.copyData(ctx, o); err != nil {
+		return o, err
+	}
+	if len(o.scrubCommands()) > 0 {
+		if _, err := m.copySecrets(ctx, o); err != nil {
+			return o, err
+		}
+	}
+
+	parents, _ := o.derive()
+	return o, m.scrub(ctx, o, parents)
 }
 
 // save stores what a fork has in its record, unless an earlier refresh has left that there, and returns it.
@@ -184,20 +191,24 @@ func (m *Manager) removeUnscrubbed(ctx context.Context, name string, own *saved)
 
 // restore gives a fork its own secrets and apps back, and names the new volumes that these don't mount.
 func (m *Manager) restore(ctx context.Context, name string, own *saved) error {
-	err := m.removeContainers(ctx, name)
+	if err := m.removeContainers(ctx, name); err != nil {
+		return err
+	}
 	for _, now := range m.secretsIn(name) {
-		isOwn := slices.ContainsFunc(own.Secrets, func(s app.StoredSecret) bool { return s.Name == now.Name })
-		if err == nil && !isOwn {
-			err = m.cfg.Secrets.RemoveSecret(ctx, now.Name)
+		if slices.ContainsFunc(own.Secrets, func(s app.StoredSecret) bool { return s.Name == now.Name }) {
+			continue
+		}
+		if err := m.cfg.Secrets.RemoveSecret(ctx, now.Name); err != nil {
+			return err
 		}
 	}
 	for _, s := range own.Secrets {
-		if now, _ := m.cfg.Scheduler.NewestSecret(s.Name); err == nil && now.Version != s.Version {
-			err = m.cfg.Scheduler.RestoreSecret(s)
+		if now, _ := m.cfg.Scheduler.NewestSecret(s.Name); now.Version == s.Version {
+			continue
 		}
-	}
-	if err != nil {
-		return err
+		if err := m.cfg.Scheduler.RestoreSecret(s); err != nil {
+			return err
+		}
 	}
 	if err := m.install(ctx, name, own.Apps); err != nil {
 		return err
@@ -209,6 +220,6 @@ func (m *Manager) restore(ctx context.Context, name string, own *saved) error {
 			notes = append(notes, fmt.Sprintf("no app of the fork mounts volume %s: deploy the parent's files, or fork again", v.VolumeKey))
 		}
 	}
-	_, err = m.edit(name, func(p *app.Project) { p.Fork.Notes = slices.Concat(p.Fork.Notes, notes) })
+	_, err := m.edit(name, func(p *app.Project) { p.Fork.Notes = slices.Concat(p.Fork.Notes, notes) })
 	return err
 }

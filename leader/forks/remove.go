@@ -21,11 +21,14 @@ func (m *Manager) Remove(ctx context.Context, name, reason string) error {
 	defer m.requests.Unlock()
 
 	p, err := m.project(name)
-	if err == nil {
-		err = app.PrincipalFromContext(ctx).CheckEdit(p.Fork.Parent)
-	}
-	if err != nil || p.Fork.State == app.ForkRemoving {
+	if err != nil {
 		return err
+	}
+	if err := app.PrincipalFromContext(ctx).CheckEdit(p.Fork.Parent); err != nil {
+		return err
+	}
+	if p.Fork.State == app.ForkRemoving {
+		return nil
 	}
 	return m.beginRemoval(ctx, p, reason)
 }

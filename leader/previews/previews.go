@@ -318,14 +318,15 @@ func (s *Set) deploy(ctx context.Context, req deploys.Request, out io.Writer) (a
 
 	who, _ := s.cfg.Caller(req.User) // no rights if the user has left
 	f, err := s.provideFork(app.WithPrincipal(ctx, who), now, req.Branch, 0)
-	if err == nil {
-		f, err = s.cfg.Forks.Await(ctx, f.Name, func(text string) { fmt.Fprintf(out, "%s…\n", text) })
-	}
-	if err == nil && f.State == app.ForkFailed {
-		err = errors.New(forkProblem(f.Name))
-	}
 	if err != nil {
 		return app.Deploy{}, err
+	}
+	f, err = s.cfg.Forks.Await(ctx, f.Name, func(text string) { fmt.Fprintf(out, "%s…\n", text) })
+	if err != nil {
+		return app.Deploy{}, err
+	}
+	if f.State == app.ForkFailed {
+		return app.Deploy{}, errors.New(forkProblem(f.Name))
 	}
 	if err := checkData(now.parent, req.Repository, f.Data); err != nil { // the parent may have had other mounts
 		return app.Deploy{}, err

@@ -222,10 +222,16 @@ func (s *Server) push(ctx context.Context, c call, work *previewWork) error {
 		}
 		return err
 	})
-	if err == nil && branch != "" {
-		err = repo.WriteFile("HEAD", []byte("ref: "+branch+"\n"), 0o600)
+	if err != nil {
+		return err
 	}
-	if err == nil && len(work.requests) > 0 {
+
+	if branch != "" {
+		if err := repo.WriteFile("HEAD", []byte("ref: "+branch+"\n"), 0o600); err != nil {
+			return err
+		}
+	}
+	if len(work.requests) > 0 {
 		work.repo, err = s.copyRepository(ctx, repo)
 	}
 	return err

@@ -325,9 +325,11 @@ func (k *Keeper) CloneSnapshot(ctx context.Context, id, name string, key app.Vol
 		Snapshot: app.Snapshot{Name: name},
 		New:      &app.VolumeTransfer{ID: made.ID, Key: key},
 	})
-	if err == nil {
-		err = k.volumes.Replace(ctx, "", made, "volume %s was made on cell %s from the snapshot %s of %s", key, v.Cell, name, v.VolumeKey)
+	if err != nil {
+		return app.SnapshotSet{}, err
 	}
+
+	err = k.volumes.Replace(ctx, "", made, "volume %s was made on cell %s from the snapshot %s of %s", key, v.Cell, name, v.VolumeKey)
 	return setOf(name, []app.StoredVolume{made}), err
 }
 

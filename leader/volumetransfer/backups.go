@@ -204,12 +204,14 @@ func (b *Backups) BackUp(ctx context.Context, req api.BackupRequest, progress fu
 		}
 	}
 
-	if err == nil {
-		err = b.changePlan(req.BackupScope, func(p app.VolumeBackupPlan) app.VolumeBackupPlan { return p.WithResult(nil, time.Now()) })
+	succeed := func(p app.VolumeBackupPlan) app.VolumeBackupPlan { return p.WithResult(nil, time.Now()) }
+	markSaved := func() error {
+		return b.vc.volumes.ChangeBackupPlans(saved, func(_ app.VolumeKey, p app.VolumeBackupPlan) app.VolumeBackupPlan { return succeed(p) })
 	}
-	return errors.Join(err, b.vc.volumes.ChangeBackupPlans(saved, func(_ app.VolumeKey, p app.VolumeBackupPlan) app.VolumeBackupPlan {
-		return p.WithResult(nil, time.Now())
-	}))
+	if err != nil {
+		return errors.Join(err, markSaved())
+	}
+	return errors.Join(b.changePlan(req.BackupScope, succeed), markSaved())
 }
 
 // mayHaveData reports whether a cell has created v. An instance can write to a new volume before the brain has recorded that.
