@@ -39,17 +39,23 @@ func ReadVolumeFiles(dir string) (v VolumeFiles, err error) {
 
 // WriteVolumeFiles saves the record of a volume.
 func WriteVolumeFiles(dir string, v VolumeFiles) error {
-	err := os.RemoveAll(conflictsFile(dir))
-	if err == nil && len(v.Conflicts) > 0 {
-		err = atomicfile.WriteFile(conflictsFile(dir), []byte(strings.Join(v.Conflicts[:min(len(v.Conflicts), maxConflicts)], "\x00")))
-	}
-	if err == nil {
-		err = atomicfile.WriteJSON(volumeRecord(dir), v)
-	}
-	if err != nil {
+	if err := writeVolumeFiles(dir, v); err != nil {
 		return fmt.Errorf("record what was copied to the volume: %w", err)
 	}
 	return nil
+}
+
+func writeVolumeFiles(dir string, v VolumeFiles) error {
+	if err := os.RemoveAll(conflictsFile(dir)); err != nil {
+		return err
+	}
+	if len(v.Conflicts) > 0 {
+		conflicts := strings.Join(v.Conflicts[:min(len(v.Conflicts), maxConflicts)], "\x00")
+		if err := atomicfile.WriteFile(conflictsFile(dir), []byte(conflicts)); err != nil {
+			return err
+		}
+	}
+	return atomicfile.WriteJSON(volumeRecord(dir), v)
 }
 
 // VolumeConflicts returns VolumeFiles.Conflicts of a volume.

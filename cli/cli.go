@@ -34,10 +34,7 @@ func Main(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io
 	st := cmdutil.NewStreams(program, stdin, stdout, stderr)
 	root := newRoot(st)
 	root.InitDefaultHelpCmd()
-	args, err := respell(root, apps.ComposeArgs(args))
-	if err == nil {
-		err = checkSubcommand(root, args)
-	}
+	args, err := usualArgs(root, args)
 	if err != nil {
 		st.PrintError(err)
 		return cmdutil.ExitCode(err)
@@ -69,6 +66,15 @@ func Main(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io
 
 	st.PrintError(err)
 	return failed
+}
+
+// usualArgs returns args in their usual spelling, or an error if they name no command.
+func usualArgs(root *cobra.Command, args []string) ([]string, error) {
+	args, err := respell(root, apps.ComposeArgs(args))
+	if err != nil {
+		return nil, err
+	}
+	return args, checkSubcommand(root, args)
 }
 
 func newRoot(st *cmdutil.Streams) *cobra.Command {

@@ -192,20 +192,21 @@ func (c *call) createDeployment() (any, error) {
 	} else if in.Droplet.GUID != "" && in.Droplet.GUID != d.Previous {
 		err = c.useDroplet(&a, in.Droplet.GUID)
 	}
+	if err != nil {
+		return nil, err
+	}
 
 	in.Options.Instances = in.Options.WebInstances
-	if err == nil {
-		err = c.scale(&a, in.Options.scaleRequest)
+	if err := c.scale(&a, in.Options.scaleRequest); err != nil {
+		return nil, err
 	}
 
 	started := false
-	if err == nil {
-		err = c.changeAll(&a, func() error {
-			err := c.start(&a, how, true)
-			started = err == nil
-			return err
-		})
-	}
+	err = c.changeAll(&a, func() error {
+		err := c.start(&a, how, true)
+		started = err == nil
+		return err
+	})
 	if !started {
 		return nil, err
 	}
@@ -299,17 +300,20 @@ func (c *call) pathDeployment() (cfApp, deploymentRecord, error) {
 func (c *call) showDeployment() (any, error) {
 	began := time.Now()
 	a, d, err := c.pathDeployment()
-	if err == nil && d.reason(a) == "DEPLOYING" {
-		err = c.waitFor(a.App, func(st app.Status) (bool, error) {
+	if err != nil {
+		return nil, err
+	}
+	if d.reason(a) == "DEPLOYING" {
+		err := c.waitFor(a.App, func(st app.Status) (bool, error) {
 			a.status = &st
 			return d.reason(a) != "DEPLOYING", nil
 		})
-		if err == nil {
-			a, d, err = c.pathDeployment() // it may have been cancelled
+		if err != nil {
+			return nil, err
 		}
-	}
-	if err != nil {
-		return nil, err
+		if a, d, err = c.pathDeployment(); err != nil { // it may have been cancelled
+			return nil, err
+		}
 	}
 
 	if c.isCLI() && d.Outcome == "" {

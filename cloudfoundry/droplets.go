@@ -291,10 +291,11 @@ func (c *call) uploadDroplet() (any, error) {
 	}
 
 	command, err := dropletCommand(f)
-	if err == nil {
-		_, err = f.Seek(0, io.SeekStart)
-	}
 	if err != nil {
+		f.Close()
+		return nil, err
+	}
+	if _, err := f.Seek(0, io.SeekStart); err != nil {
 		f.Close()
 		return nil, err
 	}

@@ -163,11 +163,7 @@ func (c *call) issueToken() (any, error) {
 		return nil, &uaaError{http.StatusUnauthorized, "unauthorized", err.Error()}
 	}
 
-	as, err := c.clientWith(c.r, c.newToken(api.LoginSession{}, session))
-	var who api.LoginSession
-	if err == nil {
-		who, err = as.Session(c.r.Context())
-	}
+	who, err := c.findSession(session)
 	if err != nil {
 		return nil, &uaaError{http.StatusUnauthorized, "invalid_token", "The session has ended: log in again."}
 	}
@@ -181,6 +177,15 @@ func (c *call) issueToken() (any, error) {
 		Scope:        strings.Join(scopes(who), " "),
 		ID:           c.derive("session", who.ExpiresAt.String()),
 	}, nil
+}
+
+// findSession returns the login session with the given secret.
+func (c *call) findSession(session string) (api.LoginSession, error) {
+	as, err := c.clientWith(c.r, c.newToken(api.LoginSession{}, session))
+	if err != nil {
+		return api.LoginSession{}, err
+	}
+	return as.Session(c.r.Context())
 }
 
 type userInfoBody struct {

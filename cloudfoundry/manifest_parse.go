@@ -92,21 +92,7 @@ func someNames(all []string) string {
 
 // parseManifestApp returns an app without the settings that are ignored, and sentences about these.
 func parseManifestApp(n *yaml.Node) (m manifestApp, ignored []string, err error) {
-	var in struct {
-		manifestApp
-		Env  map[string]yaml.Node `json:"env"`
-		Path yaml.Node            `json:"path"` // for the client
-		Type yaml.Node            `json:"type"` // only processes have one
-	}
-
-	unknown, err := yaml.DecodeLoosely(n, &in)
-	m = in.manifestApp
-	if err == nil {
-		m.Env, err = manifestEnv(in.Env)
-	}
-	if err == nil && slices.ContainsFunc(m.processes(), func(p manifestProcess) bool { return len(p.Command.Content) > 0 }) {
-		err = app.Invalid("line %d: command must be a string", n.Line)
-	}
+	m, unknown, err := decodeManifestApp(n)
 
 	var named struct {
 		Name string `json:"name"`
@@ -123,9 +109,6 @@ func parseManifestApp(n *yaml.Node) (m manifestApp, ignored []string, err error)
 		return m, nil, unprocessable("For application '%.100s': %s", named.Name, problem)
 	}
 
-	if in.Type.Value != "" {
-		unknown = append(unknown, "type")
-	}
 	if len(unknown) > 0 {
 		ignored = []string{"These settings are not supported, and are ignored: " + someNames(unknown) + "."}
 	}
@@ -134,6 +117,33 @@ func parseManifestApp(n *yaml.Node) (m manifestApp, ignored []string, err error)
 		ignored = append(ignored, m.Processes[i].tidy()...)
 	}
 	return m, append(ignored, m.withoutEffect()...), nil
+}
+
+// decodeManifestApp decodes an application of a manifest, and returns the names of its unknown settings.
+func decodeManifestApp(n *yaml.Node) (m manifestApp, unknown []string, err error) {
+	var in struct {
+		manifestApp
+		Env  map[string]yaml.Node `json:"env"`
+		Path yaml.Node            `json:"path"` // for the client
+		Type yaml.Node            `json:"type"` // only processes have one
+	}
+
+	unknown, err = yaml.DecodeLoosely(n, &in)
+	m = in.manifestApp
+	if err != nil {
+		return m, nil, err
+	}
+	if m.Env, err = manifestEnv(in.Env); err != nil {
+		return m, nil, err
+	}
+	if slices.ContainsFunc(m.processes(), func(p manifestProcess) bool { return len(p.Command.Content) > 0 }) {
+		return m, nil, app.Invalid("line %d: command must be a string", n.Line)
+	}
+
+	if in.Type.Value != "" {
+		unknown = append(unknown, "type")
+	}
+	return m, unknown, nil
 }
 
 // manifestEnv returns variables as text: null is empty, and lists and mappings are JSON.

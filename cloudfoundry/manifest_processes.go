@@ -48,24 +48,33 @@ func (c *call) checkProcesses(a cfApp, m manifestApp) error {
 // existing processes are scaled at once, and new processes wait for the app's next start.
 func (c *call) applyProcesses(a *cfApp, m manifestApp) error {
 	for _, w := range m.otherProcesses() {
-		_, missing := a.processOfType(w.Type)
-		p, err := c.addProcess(a, w.Type)
-		if err == nil {
-			err = c.scale(&p, scaleRequest{Instances: w.Instances})
-		}
-		w.Instances = nil
-		if err == nil {
-			err = c.record(&p, func(rec *appRecord) { _ = w.applyTo(&rec.Change, p.next()) })
-		}
-		if err == nil && missing == nil {
-			err = c.startScaled(p)
-		}
+		err := c.applyProcess(a, w)
 		if err != nil && !errors.Is(err, errNoCommand) { // the droplet that is about to be pushed may have one
 			return err
 		}
 	}
 
 	return nil
+}
+
+func (c *call) applyProcess(a *cfApp, w manifestProcess) error {
+	_, missing := a.processOfType(w.Type)
+	p, err := c.addProcess(a, w.Type)
+	if err != nil {
+		return err
+	}
+	if err := c.scale(&p, scaleRequest{Instances: w.Instances}); err != nil {
+		return err
+	}
+
+	w.Instances = nil
+	if err := c.record(&p, func(rec *appRecord) { _ = w.applyTo(&rec.Change, p.next()) }); err != nil {
+		return err
+	}
+	if missing != nil {
+		return nil
+	}
+	return c.startScaled(p)
 }
 
 // described returns a process in the form used in a manifest, which omits a command that comes from the droplet.

@@ -189,21 +189,27 @@ func (c *call) setQuota() (any, error) {
 	}
 
 	err := c.decode(&in)
-	q := quotaRecord{GUID: app.NewGUID(), CreatedAt: time.Now()}
-	kind := "Organization"
-	if err == nil && c.r.Method == http.MethodPatch {
-		q, err = c.pathQuota()
-	}
-	if err == nil && c.forSpaces() {
-		kind = "Space"
-		q.Org = cmp.Or(q.Org, in.Relationships.Organization.Data.GUID)
-		_, err = c.org(q.Org)
-	}
-
-	q.Name = cmp.Or(in.Name, q.Name)
 	if err != nil {
 		return nil, err
 	}
+
+	q := quotaRecord{GUID: app.NewGUID(), CreatedAt: time.Now()}
+	if c.r.Method == http.MethodPatch {
+		if q, err = c.pathQuota(); err != nil {
+			return nil, err
+		}
+	}
+
+	kind := "Organization"
+	if c.forSpaces() {
+		kind = "Space"
+		q.Org = cmp.Or(q.Org, in.Relationships.Organization.Data.GUID)
+		if _, err := c.org(q.Org); err != nil {
+			return nil, err
+		}
+	}
+
+	q.Name = cmp.Or(in.Name, q.Name)
 	if err := checkName(q.Name); err != nil {
 		return nil, err
 	}
@@ -215,17 +221,19 @@ func (c *call) setQuota() (any, error) {
 
 	users := slices.Concat(c.quotaUsers(q), in.Relationships.Organizations.guids(), in.Relationships.Spaces.guids())
 	change := map[string]limitChange{"apps": in.Apps, "services": in.Services, "routes": in.Routes, "domains": in.Domains}
-	q.Limits, err = c.mergeLimits(q.Limits, change)
-	if err == nil {
-		err = c.checkAssignment(q, users)
+	if q.Limits, err = c.mergeLimits(q.Limits, change); err != nil {
+		return nil, err
 	}
-	if err == nil {
-		err = c.quotas.put(q.GUID, q)
+	if err := c.checkAssignment(q, users); err != nil {
+		return nil, err
 	}
-	if err == nil {
-		err = c.assignQuota(q, users)
+	if err := c.quotas.put(q.GUID, q); err != nil {
+		return nil, err
 	}
-	return c.quotaResource(q), err
+	if err := c.assignQuota(q, users); err != nil {
+		return nil, err
+	}
+	return c.quotaResource(q), nil
 }
 
 // A limitChange has new values for the limits in a section of a quota, by name.

@@ -178,9 +178,10 @@ func (c *call) showService() (any, error) {
 
 func (c *call) showCredentials() (any, error) {
 	s, err := c.pathService()
-	if err == nil {
-		s.Service, err = c.lattice.Service(c.r.Context(), s.Name)
+	if err != nil {
+		return nil, err
 	}
+	s.Service, err = c.lattice.Service(c.r.Context(), s.Name)
 	return s.AllCredentials(), err
 }
 
@@ -312,16 +313,21 @@ func (c *call) saveService(s cfService, in serviceRequest) (any, error) {
 	}
 
 	change, err := c.lattice.SetService(c.r.Context(), s.Name, s.ServiceSpec)
-	if err == nil {
-		err = c.putService(s)
-	}
-	if err == nil && in.Drain != nil {
-		err = c.syncDrain(s)
-	}
 	if len(change.Apps) > 0 {
 		c.warn("The instances of %s are being replaced, a few at a time: there is no need to restage.", strings.Join(change.Apps, " and "))
 	}
-	return c.serviceResource(s), err
+	if err != nil {
+		return nil, err
+	}
+	if err := c.putService(s); err != nil {
+		return nil, err
+	}
+	if in.Drain != nil {
+		if err := c.syncDrain(s); err != nil {
+			return nil, err
+		}
+	}
+	return c.serviceResource(s), nil
 }
 
 func (s cfService) logDrain(url string, apps []string) app.LogDrain {

@@ -93,11 +93,11 @@ func (c *call) stage(b *buildRecord, a cfApp, from lifecycle) error {
 	}
 	r, w := io.Pipe()
 	go func() { // ends when r is closed
-		_, err := w.Write(nil) // waits for the first read, so that a build that waits for a cell takes no memory
-		if err == nil {
-			err = c.writeSource(w, guid, leaveOut, plan.files)
+		if _, err := w.Write(nil); err != nil { // waits for the first read, so that a build that waits for a cell takes no memory
+			w.CloseWithError(err)
+			return
 		}
-		w.CloseWithError(err)
+		w.CloseWithError(c.writeSource(w, guid, leaveOut, plan.files))
 	}()
 	return c.startBuild(b, a, build, r)
 }

@@ -17,14 +17,14 @@ func (c *call) restartApp() (any, error) { return c.run(true) }
 
 func (c *call) run(restart bool) (any, error) {
 	a, err := c.pathApp()
-	if err == nil {
-		err = c.changeAll(&a, func() error { return c.start(&a, app.RolloutOptions{Strategy: app.Recreate}, restart) })
-	}
-
-	began := time.Now()
 	if err != nil {
 		return nil, err
 	}
+	if err := c.changeAll(&a, func() error { return c.start(&a, app.RolloutOptions{Strategy: app.Recreate}, restart) }); err != nil {
+		return nil, err
+	}
+
+	began := time.Now()
 	if err := c.waitStarted(a.status.App); err != nil {
 		return nil, err
 	}

@@ -36,15 +36,19 @@ func (s *Server) saveSource(ctx context.Context, guid string) error {
 // ImportSources moves the ZIP files that earlier versions kept in Config.Dir to Config.Sources.
 func (s *Server) ImportSources(ctx context.Context) (errs error) {
 	for _, p := range s.packages.where(func(p packageRecord) bool { return p.Type == "bits" && p.State == "READY" }) {
-		f, err := s.openUpload(sourceFile(p.GUID))
-		if err == nil {
-			err = errors.Join(f.Close(), s.saveSource(ctx, p.GUID))
-		}
-		if !errors.Is(err, fs.ErrNotExist) {
+		if err := s.importSource(ctx, p.GUID); !errors.Is(err, fs.ErrNotExist) {
 			errs = errors.Join(errs, err)
 		}
 	}
 	return errs
+}
+
+func (s *Server) importSource(ctx context.Context, guid string) error {
+	f, err := s.openUpload(sourceFile(guid))
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Close(), s.saveSource(ctx, guid))
 }
 
 func (s *Server) openUpload(name string) (f *os.File, err error) {

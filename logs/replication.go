@@ -61,16 +61,20 @@ func (s *Store) Export(ctx context.Context, ends map[string]uint64, follow bool,
 		sc := &scan{store: s, matcher: everything}
 		missed, marks := s.unexported(f, sc, ends, overlap)
 		if len(missed) > 0 {
-			err = fn(Delta{Lines: missed})
+			if err := fn(Delta{Lines: missed}); err != nil {
+				return err
+			}
 		}
-		if err == nil {
-			err = sc.send(ctx, byArrival, sortKey{}, func(lines []app.LogLine) error { return fn(Delta{Lines: lines}) })
-		}
-		if err == nil && len(marks.Forgotten)+len(marks.Resume) > 0 {
-			err = fn(marks)
-		}
-		if err != nil || !follow {
+		if err := sc.send(ctx, byArrival, sortKey{}, func(lines []app.LogLine) error { return fn(Delta{Lines: lines}) }); err != nil {
 			return err
+		}
+		if len(marks.Forgotten)+len(marks.Resume) > 0 {
+			if err := fn(marks); err != nil {
+				return err
+			}
+		}
+		if !follow {
+			return nil
 		}
 
 		backoff.Sleep(ctx, exportPause)

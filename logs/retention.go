@@ -236,14 +236,19 @@ func (s *Store) saveState(a *appLog) {
 	path := filepath.Join(a.dir, stateFile)
 	defer diskspace.Keep(path)()
 
-	data, err := json.Marshal(st)
-	if err == nil {
-		err = atomicfile.WriteFileNoSync(path, data)
-	}
+	err := writeState(path, st)
 	a.unsaved = err != nil
 	if a.unsaved {
 		s.log.Warn("can't note which log lines were deleted, will retry", "app", a.name, "err", err)
 	}
+}
+
+func writeState(path string, st state) error {
+	data, err := json.Marshal(st)
+	if err != nil {
+		return err
+	}
+	return atomicfile.WriteFileNoSync(path, data)
 }
 
 func (s *Store) remove(path string) {

@@ -215,23 +215,8 @@ func (sc *scan) loadAll(spans []*span, o order) ([][]entry, error) {
 }
 
 // load returns the matching lines of a span, or a notice if they are gone.
-func (sc *scan) load(s *span) (entries []entry, err error) {
-	b := sc.store.newBuilder()
-	defer sc.store.builders.Put(b)
-
-	err = b.read(s.app.path(s.extent), s.extent, s.after)
-	if errors.Is(err, fs.ErrNotExist) && s.kind == headFile {
-		if e, ok := sc.store.extentStartingAt(s.app, s.FirstID); ok { // it was sealed meanwhile
-			err = b.read(s.app.path(e), e, s.after)
-		}
-	}
-	if err == nil {
-		err = sc.matcher.each(b, func(e *entry) bool { return e.ID > s.after && e.ID <= sc.upTo }, func(e *entry) {
-			e.App = s.app.name
-			entries = append(entries, *e)
-		})
-	}
-
+func (sc *scan) load(s *span) ([]entry, error) {
+	entries, err := sc.read(s)
 	why := "they are damaged on the brain's disk"
 	switch {
 	case err == nil:
@@ -245,6 +230,28 @@ func (sc *scan) load(s *span) (entries []entry, err error) {
 	l := notice(s.app.name, s.Lines, s.MinAt, fmt.Sprintf("%d lines missing: %s", s.Lines, why))
 	l.ID = min(s.LastID, sc.upTo)
 	return []entry{{l, s.MinSortAt}}, nil
+}
+
+// read returns the matching entries of a span.
+func (sc *scan) read(s *span) (entries []entry, err error) {
+	b := sc.store.newBuilder()
+	defer sc.store.builders.Put(b)
+
+	err = b.read(s.app.path(s.extent), s.extent, s.after)
+	if errors.Is(err, fs.ErrNotExist) && s.kind == headFile {
+		if e, ok := sc.store.extentStartingAt(s.app, s.FirstID); ok { // it was sealed meanwhile
+			err = b.read(s.app.path(e), e, s.after)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	err = sc.matcher.each(b, func(e *entry) bool { return e.ID > s.after && e.ID <= sc.upTo }, func(e *entry) {
+		e.App = s.app.name
+		entries = append(entries, *e)
+	})
+	return entries, err
 }
 
 // extentStartingAt returns the extent that begins with an ID.

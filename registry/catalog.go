@@ -206,13 +206,18 @@ func (r *Registry) adoptDisk() error {
 		}
 	}
 
+	warn := func(err error) { // a full disk must not keep the brain down
+		if err != nil {
+			r.cfg.Log.Warn("can't update the names of images on the disk", "err", err)
+		}
+	}
+
 	named := r.catalog.snapshot()
-	if err == nil {
-		err = r.driver.unlink(onDisk, named)
+	if err != nil {
+		warn(errors.Join(err, r.driver.link(named)))
+		return nil
 	}
-	if err = errors.Join(err, r.driver.link(named)); err != nil { // a full disk must not keep the brain down
-		r.cfg.Log.Warn("can't update the names of images on the disk", "err", err)
-	}
+	warn(errors.Join(r.driver.unlink(onDisk, named), r.driver.link(named)))
 	return nil
 }
 

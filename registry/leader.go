@@ -171,10 +171,11 @@ func (r *Registry) complete(ctx context.Context) error {
 	named := r.catalog.snapshot()
 	err := r.driver.link(named)
 	r.catalog.mu.Unlock()
-
-	if err == nil {
-		err = r.fetchAll(ctx, named.blobs())
+	if err != nil {
+		return err
 	}
+
+	err = r.fetchAll(ctx, named.blobs())
 	if errors.Is(err, errNoCopy) {
 		missing := r.driver.missingImages(r.catalog.snapshot())
 		if len(missing) == 0 { // deleted meanwhile

@@ -321,9 +321,12 @@ func (r *Registry) cachedDigest(ctx context.Context, x ref, p puller) string {
 func (r *Registry) fetchManifest(ctx context.Context, x ref, p puller) (dgst string, public bool, err error) {
 	err = r.lookUp(ctx, x, p, func(u *repoClient) error {
 		body, kind, err := u.manifest(ctx, x.reference())
-		if err == nil {
-			dgst, err = r.storeManifest(ctx, x, body, kind)
+		if err != nil {
+			public = false
+			return err
 		}
+
+		dgst, err = r.storeManifest(ctx, x, body, kind)
 		public = err == nil && !u.private
 		return err
 	})

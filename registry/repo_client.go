@@ -311,14 +311,19 @@ func testConnection(ctx context.Context, r app.Registry) error {
 
 	s := source{Registry: r, password: r.Password}
 	x := ref{host: r.Host}
-	u, err := newRepoClient(ctx, x, s, egress.Dialer{}) // only admins add registries
-	if err == nil {
-		err = u.ping(ctx)
-	}
+	err := pingRegistry(ctx, x, s)
 	if err != nil && !errors.Is(err, app.ErrInvalid) {
-		err = &connectionError{describeError(x, s, err), err}
+		return &connectionError{describeError(x, s, err), err}
 	}
 	return err
+}
+
+func pingRegistry(ctx context.Context, x ref, s source) error {
+	u, err := newRepoClient(ctx, x, s, egress.Dialer{}) // only admins add registries
+	if err != nil {
+		return err
+	}
+	return u.ping(ctx)
 }
 
 // ping requests /v2/, which every registry supports.

@@ -116,12 +116,11 @@ func OpenStorage(cfg StorageConfig) (*Storage, error) {
 		return nil, fmt.Errorf("open the registry in %s: %w", cfg.Dir, err)
 	}
 
-	s.deleteUploads(0)                  // only the process that has started an upload can continue it
-	err = os.RemoveAll(s.incomingDir()) // incomplete downloads of a process that was killed
-	if err == nil {
-		err = atomicfile.MkdirAll(s.incomingDir(), 0o700)
+	s.deleteUploads(0)                                    // only the process that has started an upload can continue it
+	if err := os.RemoveAll(s.incomingDir()); err != nil { // incomplete downloads of a process that was killed
+		return nil, err
 	}
-	if err := errors.Join(err, s.loadLastUsed()); err != nil {
+	if err := errors.Join(atomicfile.MkdirAll(s.incomingDir(), 0o700), s.loadLastUsed()); err != nil {
 		return nil, err
 	}
 

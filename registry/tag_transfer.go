@@ -50,13 +50,17 @@ func (r *Registry) Pull(ctx context.Context, project, image string, o PullOption
 		t.Digest, err = r.fetchCurrent(ctx, x, p)
 	}
 
-	if err == nil && x.host != "" && len(o.Platforms) > 0 {
-		err = r.downloadImage(ctx, x, t.Digest, p, o.Platforms)
+	tag := app.ImageTag{Name: image, Image: image, Digest: t.Digest, At: t.At}
+	if err != nil || x.host == "" {
+		return tag, err
 	}
-	if err == nil && x.host != "" {
-		_, err = r.setTag(t, moveTag)
+	if len(o.Platforms) > 0 {
+		if err := r.downloadImage(ctx, x, t.Digest, p, o.Platforms); err != nil {
+			return tag, err
+		}
 	}
-	return app.ImageTag{Name: image, Image: image, Digest: t.Digest, At: t.At}, err
+	_, err = r.setTag(t, moveTag)
+	return tag, err
 }
 
 // fetchCurrent is resolveUpstream without the cache.
@@ -160,10 +164,10 @@ func (r *Registry) Push(ctx context.Context, project, image string) error {
 	defer release()
 
 	to, err := newRepoClient(ctx, x, s, r.dialer(s.rules))
-	if err == nil {
-		err = r.pushManifest(withBlobChecks(ctx), to, from, tags[0].Digest, x.reference(), new(int))
-	}
 	if err != nil {
+		return newPushError(x, s, project, err)
+	}
+	if err := r.pushManifest(withBlobChecks(ctx), to, from, tags[0].Digest, x.reference(), new(int)); err != nil {
 		return newPushError(x, s, project, err)
 	}
 	return nil

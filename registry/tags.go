@@ -329,12 +329,15 @@ func (r *Registry) RemoveTag(ctx context.Context, project, name string) error {
 // deleteBuild removes the tag of x if the tag has that digest, and deletes the image unless still needed.
 func (r *Registry) deleteBuild(ctx context.Context, x ref, dgst string) error {
 	repo, err := r.repository(ctx, x.repo)
-	if err == nil && r.localDigest(ctx, x) == dgst {
-		err = repo.Tags(ctx).Untag(ctx, x.tag)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		_, err = r.Prune(ctx, PruneOptions{Name: x.name(), Digest: dgst})
+	if r.localDigest(ctx, x) == dgst {
+		if err := repo.Tags(ctx).Untag(ctx, x.tag); err != nil {
+			return err
+		}
 	}
+	_, err = r.Prune(ctx, PruneOptions{Name: x.name(), Digest: dgst})
 	return err
 }
 

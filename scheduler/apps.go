@@ -51,14 +51,17 @@ func (s *Scheduler) newApp(ctx context.Context, a app.App) (app.App, app.StoreCh
 	a.SecretVersions, a.MemoryMB = s.currentSecrets(&a), s.memoryLimit(&a)
 
 	a, err := s.withExternalPorts(s.withGlobalInstances(app.App{}, a), app.App{})
-	if err == nil {
-		a, err = s.claimNames(ctx, app.App{}, a)
+	if err != nil {
+		return a, app.StoreChange{}, err
 	}
-	if err == nil {
-		a, err = withFollow(ctx, app.App{}, a)
+	if a, err = s.claimNames(ctx, app.App{}, a); err != nil {
+		return a, app.StoreChange{}, err
 	}
-	if err == nil {
-		err = s.volumeController.CheckKeepsData(ctx, a)
+	if a, err = withFollow(ctx, app.App{}, a); err != nil {
+		return a, app.StoreChange{}, err
+	}
+	if err := s.volumeController.CheckKeepsData(ctx, a); err != nil {
+		return a, app.StoreChange{}, err
 	}
 
 	c := app.StoreChange{PutRevisions: []app.Revision{{App: a, At: a.CreatedAt, Cause: "create", Commit: app.CommitFromContext(ctx)}}}
@@ -73,7 +76,7 @@ func (s *Scheduler) newApp(ctx context.Context, a app.App) (app.App, app.StoreCh
 			c.DeleteRevisions = append(c.DeleteRevisions, k)
 		}
 	}
-	return a, c, err
+	return a, c, nil
 }
 
 // commitApp writes an app together with c. The caller holds s.writeMu.
@@ -126,27 +129,32 @@ func (s *Scheduler) changeApp(
 	}
 
 	a, c, err := update(before)
-	if err == nil && s.needsMorePorts(before, a) {
-		a, err = s.withExternalPorts(a, before)
-	}
-	if err == nil {
-		a, c, err = s.fitToQuota(before, a, c)
-	}
-	if err == nil && !a.Spec.Equal(before.Spec) {
-		err = s.checkSecrets(&a)
-	}
 	if err != nil {
 		return app.App{}, err
 	}
-
-	if a, err = s.commitApp(a, c); err == nil {
-		emit(before, a)
-		if len(c.PutRevisions) > 0 && c.PutRevisions[0].Cause == "quota" {
-			s.emitAppEvent(context.Background(), app.EventAppUpdated, name,
-				"it gets a memory limit of %d MiB, because its project has a quota", a.MemoryMB)
+	if s.needsMorePorts(before, a) {
+		if a, err = s.withExternalPorts(a, before); err != nil {
+			return app.App{}, err
 		}
 	}
-	return a, err
+	if a, c, err = s.fitToQuota(before, a, c); err != nil {
+		return app.App{}, err
+	}
+	if !a.Spec.Equal(before.Spec) {
+		if err := s.checkSecrets(&a); err != nil {
+			return app.App{}, err
+		}
+	}
+	if a, err = s.commitApp(a, c); err != nil {
+		return a, err
+	}
+
+	emit(before, a)
+	if len(c.PutRevisions) > 0 && c.PutRevisions[0].Cause == "quota" {
+		s.emitAppEvent(context.Background(), app.EventAppUpdated, name,
+			"it gets a memory limit of %d MiB, because its project has a quota", a.MemoryMB)
+	}
+	return a, nil
 }
 
 // Scale sets the number of instances of an app.

@@ -120,6 +120,9 @@ func (s *Store) commit(c app.StoreChange, write func(table.Batch) error) error {
 		change(b, kindSecrets, c.PutSecrets, app.StoredSecret.Key, c.DeleteSecrets),
 		change(b, kindLogDrains, c.PutLogDrains, func(d app.StoredLogDrain) string { return d.Name }, c.DeleteLogDrains),
 	)
+	if err != nil {
+		return err
+	}
 
 	for _, p := range c.PutProjects {
 		if p.IsBlank() {
@@ -133,14 +136,15 @@ func (s *Store) commit(c app.StoreChange, write func(table.Batch) error) error {
 		b.Delete(kindRevisions, revisionKey(k.App, k.Number))
 	}
 
-	if err == nil && c.PutNetwork != nil {
-		err = b.Put(kindCluster, rowNetwork, c.PutNetwork)
+	if c.PutNetwork != nil {
+		if err := b.Put(kindCluster, rowNetwork, c.PutNetwork); err != nil {
+			return err
+		}
 	}
-	if err == nil && c.PutVolumeSettings != nil {
-		err = b.Put(kindCluster, rowVolumeSettings, c.PutVolumeSettings)
-	}
-	if err != nil {
-		return err
+	if c.PutVolumeSettings != nil {
+		if err := b.Put(kindCluster, rowVolumeSettings, c.PutVolumeSettings); err != nil {
+			return err
+		}
 	}
 	return write(b)
 }

@@ -75,13 +75,9 @@ func OpenFile(path string) (*File, error) {
 }
 
 func openBolt(path string, readOnly bool) (*bbolt.DB, error) {
-	var db *bbolt.DB
-	err := boltcheck.File(path, lockWait)
+	db, err := checkAndOpen(path, readOnly)
 	if errors.Is(err, boltcheck.ErrDamaged) {
 		return nil, fmt.Errorf("the store %w: %s", err, recoveryAdvice(path))
-	}
-	if err == nil {
-		db, err = bbolt.Open(path, 0o600, &bbolt.Options{Timeout: lockWait, FreelistType: bbolt.FreelistMapType, ReadOnly: readOnly})
 	}
 	if errors.Is(err, bbolterrors.ErrTimeout) {
 		return nil, fmt.Errorf("open store %s: another process has it open: is a brain already running?", path)
@@ -90,6 +86,13 @@ func openBolt(path string, readOnly bool) (*bbolt.DB, error) {
 		return nil, fmt.Errorf("open store %s: %w", path, err)
 	}
 	return db, nil
+}
+
+func checkAndOpen(path string, readOnly bool) (*bbolt.DB, error) {
+	if err := boltcheck.File(path, lockWait); err != nil {
+		return nil, err
+	}
+	return bbolt.Open(path, 0o600, &bbolt.Options{Timeout: lockWait, FreelistType: bbolt.FreelistMapType, ReadOnly: readOnly})
 }
 
 // prepare checks the schema and the key, and records both in a new file.

@@ -20,20 +20,18 @@ func (s *Store) Move(to Backend, record func() error) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
 
-	all, err := s.load("")
-	if err == nil {
-		err = Fill(to, all)
-	}
-
+	err := s.copyTo(to)
 	s.backendMu.Lock()
 	defer s.backendMu.Unlock()
 
 	if ended := context.Cause(s.term); ended != nil {
 		err = fmt.Errorf("%w: %v", app.ErrNoLeader, ended)
 	}
-	if err == nil {
-		err = record()
+	if err != nil {
+		return errors.Join(err, to.Close())
 	}
+
+	err = record()
 	if errors.Is(err, ErrMoveUncertain) {
 		s.endTerm(err)
 	}
@@ -45,6 +43,14 @@ func (s *Store) Move(to Backend, record func() error) error {
 	s.use(to)
 	_ = from.Close() // nothing depends on it any more
 	return nil
+}
+
+func (s *Store) copyTo(to Backend) error {
+	all, err := s.load("")
+	if err != nil {
+		return err
+	}
+	return Fill(to, all)
 }
 
 // Fill writes any number of values to a backend, in several commits.

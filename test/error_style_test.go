@@ -10,55 +10,52 @@ import (
 	"testing"
 )
 
-// maxErrorChains is the number of statements like `if err == nil { err = next() }` that are left. It may only go down.
-const maxErrorChains = 197
-
 func TestErrorsReturnEarly(t *testing.T) {
-	chains := 0
 	for _, f := range sources(t) {
 		if f.test {
 			continue
 		}
 
 		eager, chained := findErrorStyles(t, f.name, nil)
-		chains += chained
 		for _, at := range eager {
 			t.Errorf("%s: cmp.Or makes its calls also after a failure: return early, or use errors.Join if everything must run", at)
 		}
-	}
-
-	switch {
-	case chains > maxErrorChains:
-		t.Errorf("%d statements continue a chain of 'if err == nil', and the limit is %d: return early instead", chains, maxErrorChains)
-	case chains < maxErrorChains:
-		t.Errorf("lower maxErrorChains to %d", chains)
+		if strings.HasPrefix(f.name, "apply/") { // its chains are being rewritten
+			continue
+		}
+		for _, at := range chained {
+			t.Errorf("%s: this continues a chain of 'if err == nil': return early, from a new function if a cleanup follows", at)
+		}
 	}
 }
 
 func TestErrorStylesAreFound(t *testing.T) {
 	for code, want := range map[string][2]int{
-		`return cmp.Or(err, f())`:                   {1, 0},
-		`return cmp.Or(f(), g())`:                   {1, 0},
-		`err = cmp.Or(f(), g())`:                    {1, 0},
-		`h(cmp.Or(readErr, f()))`:                   {1, 0},
-		`return cmp.Or(f(), err)`:                   {0, 0},
-		`return cmp.Or(err, context.Cause(ctx))`:    {0, 0},
-		`return cmp.Or(err, errors.New("none"))`:    {0, 0},
-		`name = cmp.Or(name, f())`:                  {0, 0},
-		`_ = func() int { return cmp.Or(f(), g())}`: {0, 0},
-		`if err == nil { x, err = f() }`:            {0, 1},
-		`if err == nil { done() }`:                  {0, 0},
+		`return cmp.Or(err, f())`:                                                 {1, 0},
+		`return cmp.Or(f(), g())`:                                                 {1, 0},
+		`err = cmp.Or(f(), g())`:                                                  {1, 0},
+		`h(cmp.Or(readErr, f()))`:                                                 {1, 0},
+		`return cmp.Or(f(), err)`:                                                 {0, 0},
+		`return cmp.Or(err, context.Cause(ctx))`:                                  {0, 0},
+		`return cmp.Or(err, errors.New("none"))`:                                  {0, 0},
+		`name = cmp.Or(name, f())`:                                                {0, 0},
+		`_ = func() int { return cmp.Or(f(), g())}`:                               {0, 0},
+		`if err == nil { x, err = f() }`:                                          {0, 1},
+		`if err == nil { done() }`:                                                {0, 0},
+		`if err == nil && a { err = f() }`:                                        {0, 0},
+		`if err == nil && a { err = f() }; if b && err == nil { err = g() }`:      {0, 1},
+		`if err == nil && a { err = f() }; h(); if err == nil && b { err = g() }`: {0, 0},
 	} {
 		eager, chains := findErrorStyles(t, "p.go", "package p; func _() error {"+code+"}")
-		if got := [2]int{len(eager), chains}; got != want {
+		if got := [2]int{len(eager), len(chains)}; got != want {
 			t.Errorf("%s: got %v, want %v", code, got, want)
 		}
 	}
 }
 
-// findErrorStyles returns where a file chooses among errors with calls in cmp.Or, and how many links of error chains it has. The
+// findErrorStyles returns where a file chooses among errors with calls in cmp.Or, and where it continues chains of errors. The
 // arguments name and code are as for parser.ParseFile.
-func findErrorStyles(t *testing.T, name string, code any) (eager []token.Position, chains int) {
+func findErrorStyles(t *testing.T, name string, code any) (eager, chains []token.Position) {
 	t.Helper()
 	positions := token.NewFileSet()
 	file, err := parser.ParseFile(positions, name, code, parser.SkipObjectResolution)
@@ -66,9 +63,15 @@ func findErrorStyles(t *testing.T, name string, code any) (eager []token.Positio
 		t.Fatal(err)
 	}
 
+	var lastLink *ast.IfStmt
 	ast.PreorderStack(file, nil, func(node ast.Node, parents []ast.Node) bool {
-		if statement, ok := node.(*ast.IfStmt); ok && continuesChain(statement) {
-			chains++
+		if statement, ok := node.(*ast.IfStmt); ok && isLink(statement) {
+			// A single link with a further condition is an extra check. Two in a row are a chain.
+			isUnconditional := types.ExprString(statement.Cond) == "err == nil"
+			if isUnconditional || follows(statement, lastLink, parents[len(parents)-1]) {
+				chains = append(chains, positions.Position(statement.Pos()))
+			}
+			lastLink = statement
 		}
 		if call, ok := node.(*ast.CallExpr); ok && isEagerOr(call) && yieldsError(call, parents) {
 			eager = append(eager, positions.Position(call.Pos()))
@@ -78,8 +81,20 @@ func findErrorStyles(t *testing.T, name string, code any) (eager []token.Positio
 	return eager, chains
 }
 
-func continuesChain(s *ast.IfStmt) bool {
-	return s.Init == nil && types.ExprString(s.Cond) == "err == nil" && len(s.Body.List) == 1 && assignsErr(s.Body.List[0])
+// isLink reports whether s only assigns err, and only if there has been no error so far.
+func isLink(s *ast.IfStmt) bool {
+	conditions := strings.Split(types.ExprString(s.Cond), " && ")
+	return s.Init == nil && slices.Contains(conditions, "err == nil") && len(s.Body.List) == 1 && assignsErr(s.Body.List[0])
+}
+
+// follows reports whether s comes right after previous in the block parent.
+func follows(s, previous ast.Stmt, parent ast.Node) bool {
+	block, ok := parent.(*ast.BlockStmt)
+	if !ok {
+		return false
+	}
+	i := slices.Index(block.List, s)
+	return i > 0 && block.List[i-1] == previous
 }
 
 func assignsErr(node ast.Node) bool {

@@ -61,7 +61,7 @@ func trustedPaths() map[string]string {
 
 		"runs inside of a container, with its rights": `
 			leader/deploys/child.go leader/deploys/hold.go:digestOfTree
-			cells/helper internal/tarball/changes.go cells/builder cells/buildcontext/oom.go cells/buildcontext/source.go:WriteResult`,
+			cells/helper internal/tarball/changes.go cells/builder cells/buildcontext/oom.go cells/buildcontext/source.go:saveResult`,
 
 		"uses the host's configuration, /proc and /sys": `
 			node/host/address node/config diagnose/doctor node/host/firewall node/host/install node/run node/host/systemd
@@ -89,7 +89,7 @@ func trustedPaths() map[string]string {
 			cells/containerd/exit_status.go cells/containerd/list.go cells/containerd/task_cleanup.go
 			cells/containerd/task.go:awaitNamespaces cells/containerd/exec.go:killLeftoverExecs
 			cells/containerd/keep_volume.go:stageImageVolume cells/containerd/recovery.go cells/containerd/kept.go
-			cells/volumes/volumes.go:Open cells/volumes/volumes.go:sync cells/volumes/volumes.go:openImage cells/volumes/btrfs
+			cells/volumes/volumes.go:Open cells/volumes/volumes.go:sync cells/volumes/volumes.go:prepareImage cells/volumes/btrfs
 			cells/volumes/image.go cells/volumes/desired.go cells/volumes/space.go cells/volumes/convert.go:move cells/volumes/convert.go:retire
 			cells/volumes/disk_probe.go
 			cells/volumes/snapshots.go:snapshot cells/volumes/snapshots.go:beginReceive cells/volumes/snapshots.go:receive`,

@@ -42,10 +42,11 @@ func (d Directory) RegistryCaller(r *http.Request, task func(name string) (app.T
 		return registry.Caller{Principal: who, Build: t.Build}, nil
 	case r.TLS != nil && len(r.TLS.VerifiedChains) > 0:
 		id, in, err := d.secrets.Cell(r.TLS.VerifiedChains[0][0])
-		if err == nil {
-			err = context.Cause(in)
+		cell := registry.Caller{Principal: app.Principal{Name: id, Role: app.RoleCell}, Cell: id}
+		if err != nil {
+			return cell, err
 		}
-		return registry.Caller{Principal: app.Principal{Name: id, Role: app.RoleCell}, Cell: id}, err
+		return cell, context.Cause(in)
 	case token == "":
 		return registry.Caller{}, app.Unauthorized("log in with any user name and your token as the password")
 	}

@@ -74,14 +74,17 @@ func DeleteAppRecords(dir string) error {
 }
 
 func (r recordStore) remove(id string) error {
-	err := os.Remove(r.path(id))
-	if err == nil {
-		err = atomicfile.SyncDir(r.dir)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := r.removeDurably(id); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("delete instance record: %w", err)
 	}
 	return nil
+}
+
+func (r recordStore) removeDurably(id string) error {
+	if err := os.Remove(r.path(id)); err != nil {
+		return err
+	}
+	return atomicfile.SyncDir(r.dir)
 }
 
 // A damagedRecord is the error of a record that can't be read.

@@ -100,10 +100,10 @@ func (w *Worker) BackUp(ctx context.Context, session sessions.Conn, o sessions.B
 		}
 
 		copied()
-		if err == nil {
-			err = errors.Join(c.link.Report(sessions.BackupReport{Captured: true}), c.warn())
+		if err != nil {
+			return err
 		}
-		if err != nil || c.inPlace {
+		if err := errors.Join(c.link.Report(sessions.BackupReport{Captured: true}), c.warn()); err != nil || c.inPlace {
 			return err
 		}
 		return c.save(ctx)
@@ -161,10 +161,10 @@ func (c *capture) prepare(ctx context.Context) error {
 		}
 		err = c.copyAll(ctx)
 	}
-	if err == nil {
-		err = c.runHooks(ctx)
-	}
 	if err != nil {
+		return c.explain(err)
+	}
+	if err := c.runHooks(ctx); err != nil {
 		return c.explain(err)
 	}
 
@@ -333,10 +333,10 @@ func (c *capture) beginCopy(ctx context.Context, s *source, name string) error {
 
 // whileStopped captures the sources when no container uses the volumes. Only the users of directories are still running.
 func (c *capture) whileStopped(ctx context.Context) error {
-	err := c.whilePaused(ctx, func(s *source) bool { return !isVolume(s) })
-	if err == nil {
-		err = c.explain(c.finish(ctx, isVolume))
+	if err := c.whilePaused(ctx, func(s *source) bool { return !isVolume(s) }); err != nil {
+		return err
 	}
+	err := c.explain(c.finish(ctx, isVolume))
 	if err != nil || !c.inPlace {
 		return err
 	}

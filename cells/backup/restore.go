@@ -73,10 +73,10 @@ func Unpack(ctx context.Context, repo restic.Repository, b app.VolumeBackup, scr
 	defer j.dir.Close()
 
 	n, err := j.prepareRestore(ctx)
-	if err == nil {
-		err = j.extract(ctx, n, to)
+	if err != nil {
+		return errors.Join(err, safefs.RemoveAll(scratch))
 	}
-	return errors.Join(err, safefs.RemoveAll(scratch))
+	return errors.Join(j.extract(ctx, n, to), safefs.RemoveAll(scratch))
 }
 
 // watchDisk returns a context that ends when the disk is full, because a backup may be larger than declared. Until stop

@@ -123,16 +123,20 @@ func (u upload) saveSnapshot(ctx context.Context, s *source) (draft, index, erro
 		}
 		return nil
 	})
+	if err != nil {
+		return draft{}, index{}, err
+	}
 
 	d := draft{id: previous.snapshot}
 	if len(again) > maxExcludes || len(previous.versions) == mirror.MaxFiles {
 		d.id = ""
-	} else if err == nil && len(again) > 0 {
-		d, err = u.draft(ctx, d.id, again...) // a parent that lacks them
+	} else if len(again) > 0 {
+		if d, err = u.draft(ctx, d.id, again...); err != nil { // a parent that lacks them
+			return draft{}, index{}, err
+		}
 	}
-	if err == nil {
-		d, err = u.draft(ctx, d.id)
-	}
+
+	d, err = u.draft(ctx, d.id)
 	return d, index{d.id, inDoubt}, err
 }
 

@@ -122,16 +122,22 @@ func (c *capture) saveSource(ctx context.Context, s *source, n notes, u upload) 
 		save = u.saveMirror
 	}
 
+	fail := func(err error) error {
+		if ctx.Err() == nil { // the previous backup may be what is wrong
+			c.storeIndex(s, index{})
+		}
+		return err
+	}
+
 	d, next, err := save(ctx, s)
-	if err == nil {
-		err = c.publish(ctx, d)
+	if err != nil {
+		return fail(err)
 	}
-	if err == nil {
-		c.storeIndex(s, next)
-	} else if ctx.Err() == nil { // the previous backup may be what is wrong
-		c.storeIndex(s, index{})
+	if err := c.publish(ctx, d); err != nil {
+		return fail(err)
 	}
-	return err
+	c.storeIndex(s, next)
+	return nil
 }
 
 // offers reports whether a command of restic prints a word.

@@ -164,15 +164,19 @@ func WriteResult(out app.BuildResult, err error) int {
 		code = 1
 	}
 
-	data, err := json.Marshal(out)
-	if err == nil {
-		err = os.WriteFile(app.BuildResultFile, data, 0o644)
-	}
-	if err != nil {
+	if err := saveResult(out); err != nil {
 		fmt.Fprintln(os.Stderr, "can't save the result of the build:", err)
 		return 1
 	}
 	return code
+}
+
+func saveResult(out app.BuildResult) error {
+	data, err := json.Marshal(out)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(app.BuildResultFile, data, 0o644)
 }
 
 // lastPart shortens text to the maximum size of a result.

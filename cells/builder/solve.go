@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -232,10 +233,7 @@ func (e *engine) solve(ctx context.Context, order app.BuilderConfig, dir string,
 		llbsolver.ExporterRequest{Exporters: []exporter.ExporterInstance{stableExporter{push}}},
 		nil, nil, true, tagPolicy(order.Tags), "", false)
 	printErr := <-printed
-	if err == nil {
-		err = printErr
-	}
-	if err != nil {
+	if err := cmp.Or(err, printErr); err != nil {
 		return "", log.explainError(err, buildcontext.WhyKilled(before, buildcontext.ReadOOM(), order.MemoryMB, "--memory-mb"))
 	}
 	return done.ExporterResponse["containerimage.digest"], nil

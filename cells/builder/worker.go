@@ -126,9 +126,10 @@ func snapshotter(dir string) (name string, s snapshots.Snapshotter, err error) {
 	if err := overlayutils.Supported(dir); err == nil {
 		root := filepath.Join(dir, "overlayfs", "snapshots")
 		records, err := storage.NewMetaStore(filepath.Join(root, "metadata.db"), func(o *bbolt.Options) error { o.NoSync = true; return nil })
-		if err == nil {
-			s, err = overlay.NewSnapshotter(root, overlay.WithMetaStore(records))
+		if err != nil {
+			return "overlayfs", nil, err
 		}
+		s, err = overlay.NewSnapshotter(root, overlay.WithMetaStore(records))
 		return "overlayfs", s, err
 	}
 

@@ -188,10 +188,14 @@ func createVolume(ctx context.Context, v volume, image *safefs.Dir, uidBase uint
 // openInImage opens a directory of an image, or returns nil if there is no directory at that path.
 func openInImage(image *safefs.Dir, path string) (*safefs.Dir, error) {
 	name, err := image.Resolve(path)
-	var dir *safefs.Dir
-	if err == nil {
-		dir, err = image.OpenDir(name)
+	if isMissing(err) {
+		return nil, nil
 	}
+	if err != nil {
+		return nil, err
+	}
+
+	dir, err := image.OpenDir(name)
 	if isMissing(err) {
 		return nil, nil
 	}
@@ -203,21 +207,25 @@ func isMissing(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors
 
 // withRootfs mounts the image read-only and calls f with the directory.
 func (r *Runtime) withRootfs(ctx context.Context, guid string, img *image, f func(root *safefs.Dir) error) error {
-	key := "view-" + guid
-	sn := r.client.SnapshotService(r.snapshotter)
 	ctx, done, err := r.client.WithLease(ctx) // protects the view from garbage collection
 	if err != nil {
 		return fmt.Errorf("read files of image %s: %w", img.Name, err)
 	}
 
-	mounts, err := sn.View(ctx, key, img.parent)
-	if err == nil {
-		err = errors.Join(withMounted(ctx, mounts, f), sn.Remove(context.WithoutCancel(ctx), key))
-	}
-	if err = errors.Join(err, done(context.WithoutCancel(ctx))); err != nil {
+	if err := errors.Join(r.withView(ctx, "view-"+guid, img, f), done(context.WithoutCancel(ctx))); err != nil {
 		return fmt.Errorf("read files of image %s: %w", img.Name, err)
 	}
 	return nil
+}
+
+// withView calls f with a view of the image, which has the given key for that time.
+func (r *Runtime) withView(ctx context.Context, key string, img *image, f func(root *safefs.Dir) error) error {
+	sn := r.client.SnapshotService(r.snapshotter)
+	mounts, err := sn.View(ctx, key, img.parent)
+	if err != nil {
+		return err
+	}
+	return errors.Join(withMounted(ctx, mounts, f), sn.Remove(context.WithoutCancel(ctx), key))
 }
 
 // withMounted mounts a file system read-only and calls f with it.

@@ -71,11 +71,7 @@ func (r *Runtime) runningTask(ctx context.Context, guid string) (client.Task, *s
 		return nil, nil, fmt.Errorf("exec in container %s: %w", guid, err)
 	}
 
-	task, err := c.Task(ctx, nil)
-	var spec *specs.Spec
-	if err == nil {
-		spec, err = r.fullSpec(ctx, c)
-	}
+	task, spec, err := r.taskAndSpec(ctx, c)
 	if errdefs.IsNotFound(err) || errors.Is(err, fs.ErrNotExist) {
 		return nil, nil, fmt.Errorf("exec in container %s: it has ended: %w", guid, app.ErrNotFound)
 	}
@@ -83,6 +79,15 @@ func (r *Runtime) runningTask(ctx context.Context, guid string) (client.Task, *s
 		return nil, nil, fmt.Errorf("exec in container %s: %w", guid, err)
 	}
 	return task, spec, nil
+}
+
+func (r *Runtime) taskAndSpec(ctx context.Context, c client.Container) (client.Task, *specs.Spec, error) {
+	task, err := c.Task(ctx, nil)
+	if err != nil {
+		return nil, nil, err
+	}
+	spec, err := r.fullSpec(ctx, c)
+	return task, spec, err
 }
 
 // execUser returns the user of a command by its name or number in the container's image.

@@ -77,19 +77,25 @@ func (p *execProcess) start(ctx context.Context, task client.Task, spec *specs.P
 
 	wctx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	p.cancelWait = stop
-	exit, err := p.task.Wait(wctx)
-	if err == nil {
-		err = p.task.Start(ctx)
-	}
-	if err == nil {
-		go p.waitForExit(exit)
-		err = p.openStdin(ctx)
-	}
-	if err != nil {
+	if err := p.startWatched(ctx, wctx); err != nil {
 		stop()
 		return errors.Join(err, p.killAndDelete(ctx))
 	}
 	return nil
+}
+
+// startWatched starts the process, and waits for its exit in the background until watching ends.
+func (p *execProcess) startWatched(ctx, watching context.Context) error {
+	exit, err := p.task.Wait(watching)
+	if err != nil {
+		return err
+	}
+	if err := p.task.Start(ctx); err != nil {
+		return err
+	}
+
+	go p.waitForExit(exit)
+	return p.openStdin(ctx)
 }
 
 // killAndDelete ends a command that may be running but has no client.

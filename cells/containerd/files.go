@@ -9,7 +9,6 @@ import (
 	"io"
 	"strings"
 
-	"github.com/containerd/containerd/v2/core/content"
 	imagestore "github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/platforms"
 	"github.com/opencontainers/runtime-spec/specs-go"
@@ -100,14 +99,14 @@ func (r *Runtime) openFiles(ctx context.Context, name string) (io.ReadCloser, er
 
 	store := r.client.ContentStore()
 	m, err := imagestore.Manifest(ctx, store, img.Target(), platforms.All)
-	if err == nil && len(m.Layers) != 1 {
-		err = fmt.Errorf("it has %d layers instead of one", len(m.Layers))
+	if err != nil {
+		return nil, newPullError(name, err)
+	}
+	if len(m.Layers) != 1 {
+		return nil, newPullError(name, fmt.Errorf("it has %d layers instead of one", len(m.Layers)))
 	}
 
-	var ra content.ReaderAt
-	if err == nil {
-		ra, err = store.ReaderAt(ctx, m.Layers[0])
-	}
+	ra, err := store.ReaderAt(ctx, m.Layers[0])
 	if err != nil {
 		return nil, newPullError(name, err)
 	}

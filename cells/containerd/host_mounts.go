@@ -213,10 +213,13 @@ func createDirs(at *os.File, name string, owner int) error {
 	for element := range strings.SplitSeq(name, "/") {
 		path = filepath.Join(path, element)
 		err := root.Mkdir(path, 0o755)
-		if err == nil {
-			err = chownIfEmpty(root, path, owner)
+		if errors.Is(err, fs.ErrExist) {
+			continue
 		}
-		if err != nil && !errors.Is(err, fs.ErrExist) {
+		if err != nil {
+			return err
+		}
+		if err := chownIfEmpty(root, path, owner); err != nil && !errors.Is(err, fs.ErrExist) {
 			return err
 		}
 	}

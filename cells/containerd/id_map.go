@@ -45,24 +45,28 @@ func hostID(base uint32, id int) int {
 // changeOwners changes the owners and groups of a volume's files, and records base as the volume's ID base.
 // Other containers may be changing the files meanwhile.
 func changeOwners(ctx context.Context, dir *safefs.Dir, base uint32, change func(id uint32) int) error {
+	if err := changeAllOwners(ctx, dir, change); err != nil {
+		return fmt.Errorf("change the owners of its files: %w", err)
+	}
+	return setVolumeBase(dir, base)
+}
+
+func changeAllOwners(ctx context.Context, dir *safefs.Dir, change func(id uint32) int) error {
 	err := dir.Walk(func(e safefs.Entry) error {
 		if err := changeOwner(e.Dir, e.Name(), e, change); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 		return ctx.Err()
 	})
-
-	var info fs.FileInfo
-	if err == nil {
-		info, err = dir.Stat(".")
-	}
-	if err == nil {
-		err = changeOwner(dir, ".", info, change) // last: without the attribute, it says whether the work is finished
-	}
 	if err != nil {
-		return fmt.Errorf("change the owners of its files: %w", err)
+		return err
 	}
-	return setVolumeBase(dir, base)
+
+	info, err := dir.Stat(".")
+	if err != nil {
+		return err
+	}
+	return changeOwner(dir, ".", info, change) // last: without the attribute, it says whether the work is finished
 }
 
 // changeOwner changes the owner and the group of a file, and keeps its mode.

@@ -91,9 +91,10 @@ func (r *Runtime) imageInUse(ctx context.Context, name string, refs []string) (b
 // HasImage reports whether the image is on the cell.
 func (r *Runtime) HasImage(ctx context.Context, ref string) bool {
 	name, _, err := r.resolveRef(ref)
-	if err == nil {
-		_, err = r.client.ImageService().Get(r.context(ctx), name)
+	if err != nil {
+		return false
 	}
+	_, err = r.client.ImageService().Get(r.context(ctx), name)
 	return err == nil
 }
 

@@ -232,18 +232,21 @@ func fillFromImage(dir, image *safefs.Dir, path string, u *user.ExecUser) error 
 func stageContent(volume, content *safefs.Dir) error {
 	parent, name := filepath.Split(cells.VolumeContent(volume.Path(".")))
 	temp := ".fill-" + name
+	fill := func(volumes *safefs.Dir) error {
+		if err := errors.Join(volumes.RemoveAll(temp), volumes.Mkdir(temp, 0o755)); err != nil {
+			return err
+		}
+		if err := safefs.In(volumes.Path(temp), func(to *safefs.Dir) error { return tarball.Copy(to, content) }); err != nil {
+			return err
+		}
+		if err := safefs.SyncFS(parent); err != nil {
+			return err
+		}
+		return volumes.Rename(temp, name)
+	}
+
 	return safefs.In(parent, func(volumes *safefs.Dir) error {
-		err := errors.Join(volumes.RemoveAll(temp), volumes.Mkdir(temp, 0o755))
-		if err == nil {
-			err = safefs.In(volumes.Path(temp), func(to *safefs.Dir) error { return tarball.Copy(to, content) })
-		}
-		if err == nil {
-			err = safefs.SyncFS(parent)
-		}
-		if err == nil {
-			err = volumes.Rename(temp, name)
-		}
-		if err != nil {
+		if err := fill(volumes); err != nil {
 			return errors.Join(err, volumes.RemoveAll(temp))
 		}
 		return nil

@@ -41,26 +41,32 @@ func (r *Runtime) resetIfDamaged(ctx context.Context) error {
 	r.cfg.Log.Error("containerd's records are damaged: all instances on this cell start again, and their images are downloaded again; "+
 		"Compose services lose what they wrote outside of volumes and mounted files",
 		"err", damage)
+	if err := r.removeRecords(ctx); err != nil {
+		return fmt.Errorf("%w, and can't be replaced: %w", damage, err)
+	}
+	return nil
+}
+
+// removeRecords deletes all that containerd has stored, and its tasks.
+func (r *Runtime) removeRecords(ctx context.Context) error {
 	main := filepath.Join(r.cfg.Root, metadataFile)
-	err := atomicfile.WriteFile(main, nil) // if we are interrupted, the next start finds it damaged and goes on
-	if err == nil {
-		err = r.removeUnrecordedTasks(ctx)
+	if err := atomicfile.WriteFile(main, nil); err != nil { // if we are interrupted, the next start finds it damaged and goes on
+		return err
+	}
+	if err := r.removeUnrecordedTasks(ctx); err != nil {
+		return err
 	}
 
 	dirs, _ := filepath.Glob(filepath.Join(r.cfg.Root, "io.containerd.*"))
 	for _, dir := range dirs {
-		if err == nil && dir != filepath.Dir(main) {
-			err = os.RemoveAll(dir)
+		if dir == filepath.Dir(main) {
+			continue
+		}
+		if err := os.RemoveAll(dir); err != nil {
+			return err
 		}
 	}
-
-	if err != nil {
-		return fmt.Errorf("%w, and can't be replaced: %w", damage, err)
-	}
-	if err := errors.Join(atomicfile.SyncDir(r.cfg.Root), os.Remove(main)); err != nil {
-		return fmt.Errorf("%w, and can't be replaced: %w", damage, err)
-	}
-	return nil
+	return errors.Join(atomicfile.SyncDir(r.cfg.Root), os.Remove(main))
 }
 
 // findDamage returns why containerd's databases can't be used, or nil. It leaves other errors to containerd. A damaged

@@ -129,12 +129,14 @@ func updateResolvers(containers *safefs.Dir, host hostResolvers) error {
 func updateResolversCopy(dir *safefs.Dir, host hostResolvers) error {
 	var c resolversCopy
 	text, err := dir.ReadFile(resolversFile, 2*maxResolvConf)
-	if err == nil {
-		err = json.Unmarshal(text, &c)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		text, err = dir.ReadStart("resolv.conf", maxResolvConf)
+	if err := json.Unmarshal(text, &c); err != nil {
+		return err
 	}
+
+	text, err = dir.ReadStart("resolv.conf", maxResolvConf)
 	if err != nil || string(text) != c.Written || c.text(host) == c.Written {
 		return err
 	}

@@ -69,11 +69,11 @@ func mountSysfs(ns, target string) error {
 	done := make(chan error)
 	go func() {
 		runtime.LockOSThread() // for good, so that the thread ends with the goroutine
-		err := unix.Setns(int(f.Fd()), unix.CLONE_NEWNET)
-		if err == nil {
-			err = unix.Mount("sysfs", target, "sysfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "")
+		if err := unix.Setns(int(f.Fd()), unix.CLONE_NEWNET); err != nil {
+			done <- err
+			return
 		}
-		done <- err
+		done <- unix.Mount("sysfs", target, "sysfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "")
 	}()
 	return <-done
 }

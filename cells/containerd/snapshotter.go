@@ -21,17 +21,7 @@ const (
 // pickSnapshotter returns overlayfs if it works in our directory, with id-mapped
 // mounts, otherwise native.
 func (r *Runtime) pickSnapshotter(ctx context.Context) (string, error) {
-	caps, err := r.client.GetSnapshotterCapabilities(ctx, overlayfs)
-	if err == nil && !slices.Contains(caps, "remap-ids") {
-		err = errors.New("overlayfs has no id-mapped mounts: this needs Linux 5.19")
-	}
-	if err == nil && r.client.SnapshotService(overlayfs) == nil {
-		err = errors.New("overlayfs does not support this file system")
-	}
-	if err == nil && r.server != nil {
-		// containerd only tested another directory.
-		err = errors.Join(overlayutils.Supported(r.cfg.Root), r.testIDMap(r.cfg.Root))
-	}
+	err := r.checkOverlayfs(ctx)
 	if err == nil || errors.Is(err, syscall.ENOSPC) { // a full disk says nothing about it
 		return overlayfs, nil
 	}
@@ -41,6 +31,22 @@ func (r *Runtime) pickSnapshotter(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("no usable snapshotter: neither overlayfs nor native works: %w", err)
 	}
 	return native, nil
+}
+
+// checkOverlayfs returns the reason why overlayfs can't be used, if there is one.
+func (r *Runtime) checkOverlayfs(ctx context.Context) error {
+	caps, err := r.client.GetSnapshotterCapabilities(ctx, overlayfs)
+	switch {
+	case err != nil:
+		return err
+	case !slices.Contains(caps, "remap-ids"):
+		return errors.New("overlayfs has no id-mapped mounts: this needs Linux 5.19")
+	case r.client.SnapshotService(overlayfs) == nil:
+		return errors.New("overlayfs does not support this file system")
+	case r.server == nil:
+		return nil
+	}
+	return errors.Join(overlayutils.Supported(r.cfg.Root), r.testIDMap(r.cfg.Root)) // containerd only tested another directory
 }
 
 // testIDMap temporarily creates an id-mapped mount below dir.

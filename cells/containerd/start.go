@@ -189,35 +189,16 @@ func (r *Runtime) createContainer(
 	}
 
 	spec, err := r.ociSpec(s, img, u, base, users, vols)
-	if err == nil && network != 0 {
-		err = r.joinNetwork(spec, s.GUID, network)
+	if err != nil {
+		return nil, nil, fmt.Errorf("describe container %s: %w", s.GUID, err)
 	}
-	if err == nil {
-		err = r.addVCAPUser(spec, s, img, u, base)
-	}
-	if err == nil && len(s.Mounts) > 0 {
-		err = r.addMounts(ctx, spec, s, img, u, base)
-	}
-	if err == nil {
-		err = r.addFiles(ctx, spec, s, img, base)
-	}
-	if err == nil {
-		err = r.addHostMounts(spec, s, uint32(u.Uid), base)
+	if network != 0 {
+		if err := r.joinNetwork(spec, s.GUID, network); err != nil {
+			return nil, nil, fmt.Errorf("describe container %s: %w", s.GUID, err)
+		}
 	}
 
-	var devices []string
-	if err == nil {
-		devices, err = r.addDevices(ctx, spec, s, base)
-	}
-	if err == nil {
-		err = r.prepareBuild(s, spec, base)
-	}
-	if err == nil {
-		err = r.addSecrets(ctx, spec, s, img, base)
-	}
-	if err == nil {
-		err = r.addAppArmor(ctx, spec, s.AppArmor, s.Privileged)
-	}
+	devices, err := r.completeSpec(ctx, spec, s, img, u, base)
 	if err != nil {
 		return nil, nil, fmt.Errorf("describe container %s: %w", s.GUID, err)
 	}
@@ -242,6 +223,36 @@ func (r *Runtime) createContainer(
 		return nil, nil, fmt.Errorf("create the root file system of %s: %w", s.GUID, err)
 	}
 	return spec, rootfs, nil
+}
+
+// completeSpec adds the container's user, mounts, files, devices, secrets and AppArmor profile to spec. It returns the devices' names.
+func (r *Runtime) completeSpec(
+	ctx context.Context, spec *specs.Spec, s cells.Spec, img *image, u *user.ExecUser, base uint32,
+) (devices []string, err error) {
+	if err := r.addVCAPUser(spec, s, img, u, base); err != nil {
+		return nil, err
+	}
+	if len(s.Mounts) > 0 {
+		if err := r.addMounts(ctx, spec, s, img, u, base); err != nil {
+			return nil, err
+		}
+	}
+	if err := r.addFiles(ctx, spec, s, img, base); err != nil {
+		return nil, err
+	}
+	if err := r.addHostMounts(spec, s, uint32(u.Uid), base); err != nil {
+		return nil, err
+	}
+	if devices, err = r.addDevices(ctx, spec, s, base); err != nil {
+		return nil, err
+	}
+	if err := r.prepareBuild(s, spec, base); err != nil {
+		return nil, err
+	}
+	if err := r.addSecrets(ctx, spec, s, img, base); err != nil {
+		return nil, err
+	}
+	return devices, r.addAppArmor(ctx, spec, s.AppArmor, s.Privileged)
 }
 
 func (r *Runtime) containerRecord(s cells.Spec, spec *specs.Spec, ids uint32) (containers.Container, error) {
@@ -305,17 +316,21 @@ func (r *Runtime) createSnapshot(ctx context.Context, s cells.Spec, img *image, 
 		return nil, err
 	}
 
+	rootfs, err := r.copySnapshot(ctx, key, img, opt, keepSnapshot(s))
+	return rootfs, errors.Join(err, done(context.WithoutCancel(ctx)))
+}
+
+func (r *Runtime) copySnapshot(ctx context.Context, key string, img *image, opts ...snapshots.Opt) ([]mount.Mount, error) {
 	stored, err := r.client.GetImage(ctx, img.Name)
-	if err == nil {
-		c := containers.Container{Snapshotter: r.snapshotter}
-		err = client.WithNewSnapshot(key, stored, opt, keepSnapshot(s))(ctx, r.client, &c)
+	if err != nil {
+		return nil, err
 	}
 
-	var rootfs []mount.Mount
-	if err == nil {
-		rootfs, err = r.client.SnapshotService(r.snapshotter).Mounts(ctx, key)
+	c := containers.Container{Snapshotter: r.snapshotter}
+	if err := client.WithNewSnapshot(key, stored, opts...)(ctx, r.client, &c); err != nil {
+		return nil, err
 	}
-	return rootfs, errors.Join(err, done(context.WithoutCancel(ctx)))
+	return r.client.SnapshotService(r.snapshotter).Mounts(ctx, key)
 }
 
 // chownOutput gives stdout and stderr to the user of the process. Otherwise it

@@ -70,13 +70,18 @@ func (r *Runtime) resolveUser(ctx context.Context, guid string, img *image, spec
 }
 
 // readInRoot reads a file of the image. What is missing, or not a regular file, counts as empty.
-func readInRoot(root *safefs.Dir, path string) (data []byte, err error) {
-	name, err := root.Resolve(path)
-	if err == nil {
-		data, err = root.ReadStart(name, maxAccountsFile)
-	}
+func readInRoot(root *safefs.Dir, path string) ([]byte, error) {
+	data, err := readResolved(root, path)
 	if isMissing(err) || errors.Is(err, safefs.ErrNotRegular) {
 		return nil, nil
 	}
 	return data, err
+}
+
+func readResolved(root *safefs.Dir, path string) ([]byte, error) {
+	name, err := root.Resolve(path)
+	if err != nil {
+		return nil, err
+	}
+	return root.ReadStart(name, maxAccountsFile)
 }

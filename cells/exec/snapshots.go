@@ -52,10 +52,13 @@ func (s *Server) orderSnapshots(ctx context.Context, link sessions.Conn, o sessi
 	}
 
 	answer, err := s.cfg.Snapshots.OrderSnapshots(ctx, o, meet, warn)
+	if err != nil {
+		return err
+	}
 	for _, id := range answer {
-		if err == nil {
-			err = link.Send(sessions.ChanStdout, []byte(id))
+		if err := link.Send(sessions.ChanStdout, []byte(id)); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }

@@ -34,19 +34,31 @@ func runMirror(from, to, owner, only string) error {
 		return errUsage
 	}
 
-	before, err := os.ReadDir(to)
-	if err == nil {
-		err = m.directory(".")
-	}
-	if err == nil && len(before) == 0 && only == "" {
-		if err = m.copyAttributes("."); errors.Is(err, fs.ErrPermission) { // the directory belongs to the machine's root
-			err = nil
-		}
-	}
+	err := m.copyAll()
 	if _, statErr := os.Stat(m.aside); statErr == nil {
 		fmt.Printf("Files that the services had changed or deleted are kept in %s there.\n", filepath.Base(m.aside))
 	}
 	syscall.Sync()
+	return err
+}
+
+// copyAll copies the files, and the directory's own attributes if the target was empty.
+func (m *mirror) copyAll() error {
+	before, err := os.ReadDir(m.to)
+	if err != nil {
+		return err
+	}
+	if err := m.directory("."); err != nil {
+		return err
+	}
+	if len(before) > 0 || m.only != "" {
+		return nil
+	}
+
+	err = m.copyAttributes(".")
+	if errors.Is(err, fs.ErrPermission) { // the directory belongs to the machine's root
+		return nil
+	}
 	return err
 }
 

@@ -101,15 +101,16 @@ func (b *vcapBuild) finish(ctx context.Context, digest string) (out app.BuildRes
 	}
 
 	options := []remote.Option{remote.WithContext(ctx), remote.WithAuth(&authn.Basic{Username: "build", Password: b.order.Token})}
+	failure := func(err error) error { return fmt.Errorf("add %s to the image: %w", vcap.VCAPHome, err) }
 	img, err := remote.Image(tag.Digest(digest), options...)
-	if err == nil {
-		img, err = vcapImage(img, b.owner, metadata, commands["web"] != "")
-	}
-	if err == nil {
-		err = remote.Write(tag, img, options...)
-	}
 	if err != nil {
-		return out, fmt.Errorf("add %s to the image: %w", vcap.VCAPHome, err)
+		return out, failure(err)
+	}
+	if img, err = vcapImage(img, b.owner, metadata, commands["web"] != ""); err != nil {
+		return out, failure(err)
+	}
+	if err := remote.Write(tag, img, options...); err != nil {
+		return out, failure(err)
 	}
 
 	sum, err := img.Digest()

@@ -149,11 +149,7 @@ func Open(cfg Config) *Leases {
 		held:     map[string]*holding{},
 	}
 	l.opened = l.endOf(cfg.Duration)
-	var s state
-	data, err := os.ReadFile(cfg.File)
-	if err == nil {
-		err = json.Unmarshal(data, &s)
-	}
+	s, err := readState(cfg.File)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		cfg.Log.Error("the record of leases is damaged; instances with volumes wait for the brain", "file", cfg.File, "err", err)
 		l.unknown, l.opened = true, l.endOf(cfg.Long)
@@ -165,6 +161,15 @@ func Open(cfg Config) *Leases {
 		l.state.Long[id], l.extended[id] = token, l.endOf(cfg.Long)
 	}
 	return l
+}
+
+func readState(file string) (s state, err error) {
+	data, err := os.ReadFile(file)
+	if err != nil {
+		return s, err
+	}
+	err = json.Unmarshal(data, &s)
+	return s, err
 }
 
 // endOf returns when a witness may assume that a lease granted now has ended. The margin is for clocks that run at

@@ -62,15 +62,19 @@ func Open(dir string, id ID, limit int64) (*Writer, error) {
 	}
 
 	w := &Writer{dir: dir, limit: m.limit, lockFile: owner}
-	err = m.ensure(dir)
-	if err == nil {
-		err = w.recoverEnd()
-	}
-	if err != nil {
+	if err := w.resume(m); err != nil {
 		_ = unlockDir(owner)
 		return nil, fmt.Errorf("open log: %w", err)
 	}
 	return w, nil
+}
+
+// resume saves the log's description unless it has one, and finds the end of its lines.
+func (w *Writer) resume(m meta) error {
+	if err := m.ensure(w.dir); err != nil {
+		return err
+	}
+	return w.recoverEnd()
 }
 
 // Append adds a line. The text may contain newlines. An error means that lines
@@ -185,15 +189,7 @@ func (w *Writer) addPiece(l app.LogLine) {
 // flush writes the buffer. Lines that can't be written are held, or else dropped
 // and counted.
 func (w *Writer) flush() error {
-	err := w.writeHeld()
-	if err == nil {
-		err = w.writeDropNotice()
-	}
-
-	rest := w.buf
-	if err == nil && w.buffered > 0 {
-		rest, err = w.write(w.seq-w.buffered+1, w.buf)
-	}
+	rest, err := w.writeAll()
 	if w.dropped == 0 && len(w.held)+len(rest) <= maxHeldBytes {
 		w.held = append(w.held, rest...)
 		w.heldLines = w.heldLines + countLines(rest)
@@ -202,6 +198,20 @@ func (w *Writer) flush() error {
 
 	w.drop(countLines(rest), err)
 	return err
+}
+
+// writeAll writes the held lines, the notice about dropped lines and the buffer. It returns what is left of the buffer.
+func (w *Writer) writeAll() (rest []byte, err error) {
+	if err := w.writeHeld(); err != nil {
+		return w.buf, err
+	}
+	if err := w.writeDropNotice(); err != nil {
+		return w.buf, err
+	}
+	if w.buffered == 0 {
+		return w.buf, nil
+	}
+	return w.write(w.seq-w.buffered+1, w.buf)
 }
 
 func (w *Writer) writeHeld() error {

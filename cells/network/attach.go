@@ -137,17 +137,21 @@ func (n *Network) addLink(name string, ip netip.Addr, ns *os.File) error {
 		return err
 	}
 
-	err = n.setUpHostEnd(veth, ip)
-	if err == nil {
-		err = n.configureInterfaces(in, ip)
-	}
-	if err == nil {
-		err = n.waitUntilUp(veth)
-	}
-	if err != nil {
+	if err := n.setUpVeth(veth, in, ip); err != nil {
 		return errors.Join(err, n.deleteVeth(veth))
 	}
 	return nil
+}
+
+// setUpVeth configures both ends of a pair, and waits until it is up. The handle in is for the container's namespace.
+func (n *Network) setUpVeth(veth netlink.Link, in *netlink.Handle, ip netip.Addr) error {
+	if err := n.setUpHostEnd(veth, ip); err != nil {
+		return err
+	}
+	if err := n.configureInterfaces(in, ip); err != nil {
+		return err
+	}
+	return n.waitUntilUp(veth)
 }
 
 // addVeth creates a veth pair. The container's end, eth0, is created directly in the container's namespace, because

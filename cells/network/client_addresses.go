@@ -82,16 +82,19 @@ func (n *Network) routeAnswersToRouter(private netip.Prefix) {
 	rule.Mark = toRouterMark
 	rule.Protocol = unix.RTPROT_KERNEL // systemd-networkd deletes all other rules that it doesn't know
 
-	err := n.links.RouteReplace(route)
-	if err == nil {
-		err = n.deleteAnswerRules(rule.Src.String())
-	}
-	if err == nil {
-		err = n.links.RuleAdd(rule)
-	}
-	if err != nil && !errors.Is(err, unix.EEXIST) {
+	if err := n.replaceAnswerRule(route, rule); err != nil && !errors.Is(err, unix.EEXIST) {
 		n.log.Error("other machines can't reach the published ports of Compose services: the kernel needs policy routing", "err", err)
 	}
+}
+
+func (n *Network) replaceAnswerRule(route *netlink.Route, rule *netlink.Rule) error {
+	if err := n.links.RouteReplace(route); err != nil {
+		return err
+	}
+	if err := n.deleteAnswerRules(rule.Src.String()); err != nil {
+		return err
+	}
+	return n.links.RuleAdd(rule)
 }
 
 // deleteAnswerRules deletes the rules for the installation's routing table, except the rule for the source network

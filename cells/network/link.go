@@ -216,16 +216,24 @@ func (n *Network) deleteVeth(l netlink.Link) error {
 	}
 	defer h.Close()
 
-	if l.Attrs().Index == 0 {
-		l, err = h.LinkByName(l.Attrs().Name)
-	}
-	if err == nil {
-		err = h.LinkDel(l)
-	}
+	err = deleteLink(h, l)
 	if err == nil || errors.Is(err, unix.ENODEV) || errors.As(err, &netlink.LinkNotFoundError{}) {
 		return nil
 	}
 	return fmt.Errorf("delete interface: %w", err)
+}
+
+// deleteLink deletes a link, which it finds by name if the index is unknown.
+func deleteLink(h *netlink.Handle, l netlink.Link) error {
+	if l.Attrs().Index != 0 {
+		return h.LinkDel(l)
+	}
+
+	found, err := h.LinkByName(l.Attrs().Name)
+	if err != nil {
+		return err
+	}
+	return h.LinkDel(found)
 }
 
 // deleteVeths deletes many veth pairs until ctx is done. It works on several at

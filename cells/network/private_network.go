@@ -106,14 +106,19 @@ func (n *Network) usableServices(p cells.PrivateNetwork) []cells.Service {
 // savePrivateNetwork only logs a failure, because a full disk must not keep old addresses and
 // permissions in force. Repair tries again. The caller holds n.setupMu.
 func (n *Network) savePrivateNetwork(p cells.PrivateNetwork) {
-	b, err := json.Marshal(p)
-	if err == nil {
-		err = atomicfile.WriteFileNoSync(filepath.Join(n.cfg.Dir, privateFile), b)
-	}
+	err := writePrivateNetwork(filepath.Join(n.cfg.Dir, privateFile), p)
 	if err != nil {
 		n.log.Error("can't save the private network: after a restart without the brain, an older one would be used", "err", err)
 	}
 	n.unsaved = err != nil
+}
+
+func writePrivateNetwork(file string, p cells.PrivateNetwork) error {
+	b, err := json.Marshal(p)
+	if err != nil {
+		return err
+	}
+	return atomicfile.WriteFileNoSync(file, b)
 }
 
 // loadPrivateNetwork returns the network that SetPrivateNetwork saved. Without a usable file, the result is the zero

@@ -84,10 +84,12 @@ func (n *Network) openTap(l cells.Attachment, instructions []bpf.Instruction) (_
 	}
 
 	err = unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]})
-	if err == nil { // only ETH_P_ALL sees outgoing packets
-		err = unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: networkOrder(unix.ETH_P_ALL), Ifindex: link.Attrs().Index})
-	}
 	if err != nil {
+		return nil, errors.Join(err, unix.Close(fd))
+	}
+
+	address := &unix.SockaddrLinklayer{Protocol: networkOrder(unix.ETH_P_ALL), Ifindex: link.Attrs().Index}
+	if err := unix.Bind(fd, address); err != nil { // only ETH_P_ALL sees outgoing packets
 		return nil, errors.Join(err, unix.Close(fd))
 	}
 	return &tap{file: os.NewFile(uintptr(fd), "tap"), link: link.Attrs().Index, ip: l.IP}, nil

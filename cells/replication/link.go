@@ -396,13 +396,7 @@ func (l *link) stream(ctx context.Context, h streamHeader) error {
 	r, w := io.Pipe()
 	ended := make(chan error, 1)
 	go func() {
-		z := encoders.Get().(*zstd.Encoder)
-		defer encoders.Put(z)
-		z.Reset(w)
-		err := l.r.cfg.Volumes.Send(sending, h.ID, h.Snapshot.Name, h.Parent, countingWriter{z, &l.sent})
-		if err == nil {
-			err = z.Close()
-		}
+		err := l.sendCompressed(sending, h, w)
 		ended <- err
 		w.CloseWithError(err)
 	}()
@@ -422,6 +416,17 @@ func (l *link) stream(ctx context.Context, h streamHeader) error {
 	}
 
 	return err
+}
+
+func (l *link) sendCompressed(ctx context.Context, h streamHeader, w io.Writer) error {
+	z := encoders.Get().(*zstd.Encoder)
+	defer encoders.Put(z)
+
+	z.Reset(w)
+	if err := l.r.cfg.Volumes.Send(ctx, h.ID, h.Snapshot.Name, h.Parent, countingWriter{z, &l.sent}); err != nil {
+		return err
+	}
+	return z.Close()
 }
 
 type countingWriter struct {

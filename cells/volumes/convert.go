@@ -83,14 +83,17 @@ func (c *copier) finish(ctx context.Context) error {
 // copyBeside copies the files that Lattice keeps beside a volume's directory.
 func copyBeside(ctx context.Context, from, to string) error {
 	files, err := cells.ReadVolumeFiles(from)
-	if err == nil {
-		files.Conflicts, err = cells.VolumeConflicts(from)
-	}
-	if err = errors.Join(err, removeBeside(to)); err == nil && files.Digest != "" {
-		err = cells.WriteVolumeFiles(to, files)
-	}
 	if err != nil {
+		return errors.Join(err, removeBeside(to))
+	}
+	files.Conflicts, err = cells.VolumeConflicts(from)
+	if err := errors.Join(err, removeBeside(to)); err != nil {
 		return err
+	}
+	if files.Digest != "" {
+		if err := cells.WriteVolumeFiles(to, files); err != nil {
+			return err
+		}
 	}
 
 	staged, err := safefs.Open(cells.VolumeContent(from))
@@ -198,11 +201,7 @@ func (p *pass) completeConversions(ctx context.Context, all []*conversion, fail 
 		var goals []goal
 		var busy error
 		all = slices.DeleteFunc(all, func(c *conversion) bool {
-			err := c.CatchUp(ctx)
-			if err == nil {
-				err = errors.Join(ctx.Err(), safefs.SyncFS(c.target.data)) // which shortens the pause
-			}
-			if err != nil {
+			if err := c.catchUpAndSync(ctx); err != nil {
 				fail(c.goal, err)
 				return true
 			}
@@ -234,6 +233,14 @@ func (p *pass) completeConversions(ctx context.Context, all []*conversion, fail 
 			}
 		}
 	}
+}
+
+// catchUpAndSync copies what has changed, and writes it to the disk, which shortens the pause.
+func (c *conversion) catchUpAndSync(ctx context.Context) error {
+	if err := c.CatchUp(ctx); err != nil {
+		return err
+	}
+	return errors.Join(ctx.Err(), safefs.SyncFS(c.target.data))
 }
 
 // switchForm is the last step of a conversion, while no container uses the volume. The volume changes form at the

@@ -140,17 +140,23 @@ func (v *Volumes) lockSharedImage(id string) (_ *image, unlock func()) {
 
 // openFork is Open for a volume in a locked image.
 func (v *Volumes) openFork(im *image, f storedFork) (string, error) {
-	_, err := v.writable(im.id)
-	if err == nil && (!im.synced || !slices.Contains(im.rec.Forks, f)) {
-		err = v.save(im, im.rec.withFork(f))
-	}
-	if err == nil {
-		err = v.limitFork(im, f)
-	}
-	if err != nil {
+	if err := v.prepareFork(im, f); err != nil {
 		return "", fmt.Errorf("open volume %s: %w", f.Key, err)
 	}
 	return im.dir.forkData(f.ID), nil
+}
+
+// prepareFork records a fork in its image, and limits its size.
+func (v *Volumes) prepareFork(im *image, f storedFork) error {
+	if _, err := v.writable(im.id); err != nil {
+		return err
+	}
+	if !im.synced || !slices.Contains(im.rec.Forks, f) {
+		if err := v.save(im, im.rec.withFork(f)); err != nil {
+			return err
+		}
+	}
+	return v.limitFork(im, f)
 }
 
 // forkLimitMB returns the size limit that a fork's volume should have; 0 is none.

@@ -332,22 +332,25 @@ func (v *Volumes) Receive(ctx context.Context, id, from string, epoch uint64, s 
 		return app.Conflict("the copy was deleted in the meantime")
 	}
 
-	if err == nil {
-		err = v.underDesired(id, func(d app.DesiredVolume) error {
-			if err := v.acceptsStream(d, im.rec, from, epoch); err != nil {
-				return err
-			}
-			rec := im.rec.with(stored)
-			rec.Epoch = epoch
-			return v.save(im, rec)
-		})
+	finish := func(err error) error {
+		_ = v.sweep(im) // Reconcile tries again, and reports it
+		if err != nil && btrfs.Failed(im.dir.mount()) {
+			return v.failure()
+		}
+		return err
+	}
+	if err != nil {
+		return finish(err)
 	}
 
-	_ = v.sweep(im) // Reconcile tries again, and reports it
-	if err != nil && btrfs.Failed(im.dir.mount()) {
-		return v.failure()
-	}
-	return err
+	return finish(v.underDesired(id, func(d app.DesiredVolume) error {
+		if err := v.acceptsStream(d, im.rec, from, epoch); err != nil {
+			return err
+		}
+		rec := im.rec.with(stored)
+		rec.Epoch = epoch
+		return v.save(im, rec)
+	}))
 }
 
 func checkName(name string) error {

@@ -196,24 +196,35 @@ func (v *Volumes) Open(id string, k app.VolumeKey, must bool) (string, error) {
 
 // openImage is Open for a locked image.
 func (v *Volumes) openImage(id string, k app.VolumeKey) (string, error) {
-	im, err := v.live(id)
-	if err == nil {
-		err = v.rename(im, k)
-	}
-
-	// An earlier process may have been killed before syncing the record that makes the image live.
-	if err == nil && !im.synced {
-		err = atomicfile.SyncDir(string(im.dir))
-	}
-	if d, ok := v.DesiredFor(id); ok && err == nil {
-		err = v.limit(im, d.Policy.SizeMB)
-	}
+	im, err := v.prepareImage(id, k)
 	if err != nil {
 		return "", fmt.Errorf("open volume %s: %w", k, err)
 	}
 
 	v.setTrouble(im, trouble{unwritable: im.trouble.unwritable}) // a container is about to write
 	return im.dir.data(), nil
+}
+
+// prepareImage returns the live image of a volume, after giving it its key and its size limit.
+func (v *Volumes) prepareImage(id string, k app.VolumeKey) (*image, error) {
+	im, err := v.live(id)
+	if err != nil {
+		return nil, err
+	}
+	if err := v.rename(im, k); err != nil {
+		return nil, err
+	}
+
+	// An earlier process may have been killed before syncing the record that makes the image live.
+	if !im.synced {
+		if err := atomicfile.SyncDir(string(im.dir)); err != nil {
+			return nil, err
+		}
+	}
+	if d, ok := v.DesiredFor(id); ok {
+		return im, v.limit(im, d.Policy.SizeMB)
+	}
+	return im, nil
 }
 
 // Dir is described in cells.VolumeImages.

@@ -212,9 +212,11 @@ func newForkShow(st *cmdutil.Streams) *cobra.Command {
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		f, err := c.Fork(ctx, args[0])
-		if err == nil {
-			err = printFork(st, f, *out)
+		if err != nil {
+			return err
 		}
+
+		err = printFork(st, f, *out)
 		if f.Error != "" {
 			st.Warn("%s", f.Error)
 		}
@@ -266,13 +268,15 @@ URLs, and the volumes that the parent doesn't have. Its apps are down meanwhile.
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		f, err := c.Fork(ctx, args[0])
-		if err == nil && !*yes {
-			err = st.ConfirmDeletion("the current data of the fork " + f.Name)
-		}
-		if err == nil {
-			_, err = c.RefreshFork(ctx, f.Name, source)
-		}
 		if err != nil {
+			return err
+		}
+		if !*yes {
+			if err := st.ConfirmDeletion("the current data of the fork " + f.Name); err != nil {
+				return err
+			}
+		}
+		if _, err := c.RefreshFork(ctx, f.Name, source); err != nil {
 			return err
 		}
 		return awaitFork(ctx, st, c, f.Name, *out)

@@ -179,12 +179,7 @@ func forwardLocal(ctx context.Context, st *cmdutil.Streams, in execTarget, f for
 
 // forwardConn connects a local connection to a session in the instance.
 func forwardConn(ctx context.Context, in execTarget, conn *net.TCPConn, r sessions.Request) error {
-	l, err := in.open(ctx, r)
-	if err == nil {
-		if _, err = sessions.WaitOpened(l); err != nil {
-			l.Abort()
-		}
-	}
+	l, _, err := in.openAndWait(ctx, r)
 	if err != nil {
 		_ = conn.SetLinger(0) // the client sees a reset instead of a normal end
 		conn.Close()
@@ -195,14 +190,23 @@ func forwardConn(ctx context.Context, in execTarget, conn *net.TCPConn, r sessio
 	return nil
 }
 
-func forwardRemote(ctx context.Context, st *cmdutil.Streams, in execTarget, f forward) (run func() error, err error) {
-	l, err := in.open(ctx, sessions.Request{Kind: sessions.KindListen, Host: f.listen.host, Port: f.listen.port})
-	var opening sessions.Opened
-	if err == nil {
-		if opening, err = sessions.WaitOpened(l); err != nil {
-			l.Abort()
-		}
+// openAndWait opens a session, and waits until the cell has accepted it.
+func (t execTarget) openAndWait(ctx context.Context, r sessions.Request) (sessions.Conn, sessions.Opened, error) {
+	l, err := t.open(ctx, r)
+	if err != nil {
+		return nil, sessions.Opened{}, err
 	}
+
+	opened, err := sessions.WaitOpened(l)
+	if err != nil {
+		l.Abort()
+		return nil, sessions.Opened{}, err
+	}
+	return l, opened, nil
+}
+
+func forwardRemote(ctx context.Context, st *cmdutil.Streams, in execTarget, f forward) (run func() error, err error) {
+	l, opening, err := in.openAndWait(ctx, sessions.Request{Kind: sessions.KindListen, Host: f.listen.host, Port: f.listen.port})
 	if err != nil {
 		return nil, &cmdutil.Failure{Code: exitSession, Err: fmt.Errorf("listen for -R %s: %w", f.original, err), Hint: noHint}
 	}

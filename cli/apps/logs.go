@@ -79,13 +79,13 @@ ltc logs --project shop --where level=error`, "ltc", st.Program),
 		if err != nil {
 			return err
 		}
-		if err = selectLogs(cmd.Context(), &t, b, names, st.CurrentProject()); err == nil {
-			err = b.CheckLeader(cmd.Context())
+		if err := selectLogs(cmd.Context(), &t, b, names, st.CurrentProject()); err != nil {
+			return fmt.Errorf("logs of %s: %w", t.App, err)
 		}
-		if err == nil {
-			err = read(cmd.Context())
+		if err := b.CheckLeader(cmd.Context()); err != nil {
+			return fmt.Errorf("logs of %s: %w", t.App, err)
 		}
-		if err != nil {
+		if err := read(cmd.Context()); err != nil {
 			return fmt.Errorf("logs of %s: %w", t.App, err)
 		}
 		return nil

@@ -164,11 +164,11 @@ func (f *updateFlags) apply(given func(flag string) bool, s app.Status, domain s
 
 	set := appform.RouteSet{Status: s, Domain: domain}
 	if len(f.addRoutes)+len(f.removeRoutes) > 0 {
-		err = set.Change(&a, f.addRoutes, f.removeRoutes)
+		if err := set.Change(&a, f.addRoutes, f.removeRoutes); err != nil {
+			return app.App{}, err
+		}
 	}
-	if err == nil {
-		err = cmdutil.SetRouteOptions(&a, f.RouteOptions, set.Status.DefaultRoutes, set.Same)
-	}
+	err = cmdutil.SetRouteOptions(&a, f.RouteOptions, set.Status.DefaultRoutes, set.Same)
 	return a.WithDefaults(), err
 }
 

@@ -155,12 +155,16 @@ func (s *simulateCmd) draw(title string, stages []simulate.Stage) error {
 		return nil
 	}
 
-	f, err := os.Create(s.svg)
-	if err == nil {
-		err = errors.Join(simulate.WriteSVG(f, title, stages), f.Close())
-	}
-	if err != nil {
+	if err := saveSVG(s.svg, title, stages); err != nil {
 		return cmdutil.Fail(cmdutil.ExitFile, fmt.Errorf("write the picture: %w", err))
 	}
 	return nil
+}
+
+func saveSVG(file, title string, stages []simulate.Stage) error {
+	f, err := os.Create(file)
+	if err != nil {
+		return err
+	}
+	return errors.Join(simulate.WriteSVG(f, title, stages), f.Close())
 }

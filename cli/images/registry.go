@@ -202,16 +202,18 @@ instances are not affected.`,
 		Example: st.Program + " registry " + use + " 'registry.lan:5000/team/*' 'cluster/**'",
 		Args:    cmdutil.RangeArgs(1, -1, "PATTERN"),
 		RunE: cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
+			failure := func(err error) error { return fmt.Errorf("change which images may run: %w", err) }
 			now, err := c.AllowedImages(ctx)
-			if err == nil {
-				now, err = change(now, args)
-			}
-			if err == nil {
-				err = c.SetAllowedImages(ctx, now)
-			}
 			if err != nil {
-				return fmt.Errorf("change which images may run: %w", err)
+				return failure(err)
 			}
+			if now, err = change(now, args); err != nil {
+				return failure(err)
+			}
+			if err := c.SetAllowedImages(ctx, now); err != nil {
+				return failure(err)
+			}
+
 			if len(now) == 0 {
 				st.Info("All images may run.")
 				return nil

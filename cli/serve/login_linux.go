@@ -35,18 +35,21 @@ func logInToRunning(ctx context.Context, st *cmdutil.Streams, cfg config.BrainCo
 	}
 
 	r, err := brain.Access(cfg)
-	if err == nil && r.Token == "" {
+	if err != nil {
+		printLogin(st, cmdutil.ClientProgram(), u, "", err)
+		return
+	}
+	if r.Token == "" {
 		return
 	}
 
-	var previous string
 	t := localTarget(r)
-	if err == nil {
-		err = checkResponds(ctx, t) // it may have been started with another --api
+	if err := checkResponds(ctx, t); err != nil { // it may have been started with another --api
+		printLogin(st, cmdutil.ClientProgram(), u, "", err)
+		return
 	}
-	if err == nil {
-		previous, err = u.LogIn(ctx, t)
-	}
+
+	previous, err := u.LogIn(ctx, t)
 	printLogin(st, cmdutil.ClientProgram(), u, previous, err)
 }
 

@@ -188,13 +188,15 @@ there. It exchanges the token for a certificate, so later starts need neither.`,
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		syscall.Umask(cellUmask)
 		cfg, err := config.Cell(cmd.Flags(), f.file)
-		if err == nil && f.detach {
-			err = checkSameFlags(cmd, cfg.Common, nil)
-		}
-		if err == nil {
-			err = checkMachine(st)
-		}
 		if err != nil {
+			return err
+		}
+		if f.detach {
+			if err := checkSameFlags(cmd, cfg.Common, nil); err != nil {
+				return err
+			}
+		}
+		if err := checkMachine(st); err != nil {
 			return err
 		}
 

@@ -36,16 +36,19 @@ func newDeleteTask(st *cmdutil.Streams, name string) *cobra.Command {
 		Example: st.Program + " task remove migrate backup-17",
 	}, func(ctx context.Context, b *client.Client, name string, wait bool) error {
 		if wait {
-			_, err := b.CancelTask(ctx, name)
-			if err == nil {
-				err = apply.AwaitTaskStopped(ctx, b, name)
-			}
-			if err != nil && !errors.Is(err, app.ErrConflict) { // it had already ended
+			if err := cancelAndWait(ctx, b, name); err != nil && !errors.Is(err, app.ErrConflict) { // it had already ended
 				return err
 			}
 		}
 		return b.DeleteTask(ctx, name)
 	})
+}
+
+func cancelAndWait(ctx context.Context, b *client.Client, name string) error {
+	if _, err := b.CancelTask(ctx, name); err != nil {
+		return err
+	}
+	return apply.AwaitTaskStopped(ctx, b, name)
 }
 
 // newTaskCommand completes a command that calls do for each of its arguments, and continues

@@ -35,20 +35,26 @@ func (ex Explainer) App(ctx context.Context, st app.Status, index int) (explain.
 	}
 
 	projects, err := ex.Brain.Projects(ctx)
+	if err != nil {
+		return explain.Explanation{}, err
+	}
 	if i := slices.IndexFunc(projects, func(p app.Project) bool { return p.Name == app.ProjectOf(name) }); i >= 0 {
 		facts.Project = projects[i]
 	}
-	if err == nil {
-		facts.Apps, err = ex.Brain.Apps(ctx)
+	if facts.Apps, err = ex.Brain.Apps(ctx); err != nil {
+		return explain.Explanation{}, err
 	}
-	if err == nil {
-		facts.Requests = map[string][]app.RequestCount{}
-		facts.Requests[name], err = ex.Brain.Requests(ctx, name)
+
+	facts.Requests = map[string][]app.RequestCount{}
+	if facts.Requests[name], err = ex.Brain.Requests(ctx, name); err != nil {
+		return explain.Explanation{}, err
 	}
-	if err == nil && len(st.App.NamedVolumes()) > 0 {
-		facts.Volumes, err = ex.Brain.Volumes(ctx)
+	if len(st.App.NamedVolumes()) > 0 {
+		if facts.Volumes, err = ex.Brain.Volumes(ctx); err != nil {
+			return explain.Explanation{}, err
+		}
 	}
-	return explain.App(facts, st, index), err
+	return explain.App(facts, st, index), nil
 }
 
 // Task explains a task.

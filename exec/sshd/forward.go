@@ -36,17 +36,7 @@ type (
 
 // serveLocalForward connects to a port in the container, for ssh -L and -D.
 func (c *clientConn) serveLocalForward(ctx context.Context, n ssh.NewChannel) {
-	var d dialRequest
-	err := ssh.Unmarshal(n.ExtraData(), &d)
-	var link sessions.Conn
-	if err == nil {
-		link, err = c.openSession(ctx, sessions.Request{Kind: sessions.KindDial, Host: d.Host, Port: int(min(d.Port, 65536))})
-	}
-	if err == nil {
-		if _, err = sessions.WaitOpened(link); err != nil {
-			link.Abort()
-		}
-	}
+	link, err := c.dial(ctx, n.ExtraData())
 	if err != nil {
 		_ = n.Reject(ssh.ConnectionFailed, err.Error()) // fails only if the client is gone
 		return
@@ -60,6 +50,39 @@ func (c *clientConn) serveLocalForward(ctx context.Context, n ssh.NewChannel) {
 
 	go ssh.DiscardRequests(requests)
 	_ = sessions.Proxy(link, ch) // ends when either side disconnects
+}
+
+// dial opens the connection that the data of a channel asks for.
+func (c *clientConn) dial(ctx context.Context, data []byte) (sessions.Conn, error) {
+	var d dialRequest
+	if err := ssh.Unmarshal(data, &d); err != nil {
+		return nil, err
+	}
+
+	link, err := c.openSession(ctx, sessions.Request{Kind: sessions.KindDial, Host: d.Host, Port: int(min(d.Port, 65536))})
+	if err != nil {
+		return nil, err
+	}
+	if _, err := sessions.WaitOpened(link); err != nil {
+		link.Abort()
+		return nil, err
+	}
+	return link, nil
+}
+
+// openAndWait opens a session, and waits until the cell has accepted it.
+func (c *clientConn) openAndWait(ctx context.Context, target app.Instance, r sessions.Request) (sessions.Conn, sessions.Opened, error) {
+	link, err := c.openSessionAt(ctx, target, r)
+	if err != nil {
+		return nil, sessions.Opened{}, err
+	}
+
+	opened, err := sessions.WaitOpened(link)
+	if err != nil {
+		link.Abort()
+		return nil, sessions.Opened{}, err
+	}
+	return link, opened, nil
 }
 
 // serveGlobalRequest handles requests about the whole connection, such as ssh -R.
@@ -110,17 +133,12 @@ func (c *clientConn) startRemoteForward(ctx context.Context, l listenRequest) (p
 	}
 
 	target, err := c.server.cfg.FindTarget(c.user.Name, c.target, c.index)
-	var link sessions.Conn
-	if err == nil {
-		link, err = c.openSessionAt(ctx, target, sessions.Request{Kind: sessions.KindListen, Host: host, Port: int(min(l.Port, 65536))})
+	if err != nil {
+		release()
+		return 0, nil, err
 	}
 
-	var opening sessions.Opened
-	if err == nil {
-		if opening, err = sessions.WaitOpened(link); err != nil {
-			link.Abort()
-		}
-	}
+	link, opening, err := c.openAndWait(ctx, target, sessions.Request{Kind: sessions.KindListen, Host: host, Port: int(min(l.Port, 65536))})
 	if err != nil {
 		release()
 		return 0, nil, err
@@ -199,12 +217,7 @@ func (c *clientConn) forwardConn(ctx context.Context, target app.Instance, l lis
 	}
 
 	go ssh.DiscardRequests(requests)
-	link, err := c.openSessionAt(ctx, target, sessions.Request{Kind: sessions.KindAccept, ConnID: a.ConnID})
-	if err == nil {
-		if _, err = sessions.WaitOpened(link); err != nil {
-			link.Abort()
-		}
-	}
+	link, _, err := c.openAndWait(ctx, target, sessions.Request{Kind: sessions.KindAccept, ConnID: a.ConnID})
 	if err != nil {
 		return errors.Join(err, ch.Close())
 	}

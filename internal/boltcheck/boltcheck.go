@@ -36,20 +36,25 @@ func File(path string, wait time.Duration) error {
 		return fmt.Errorf("%s is %w (it is empty)", path, ErrDamaged)
 	}
 
-	// bbolt's own check starts goroutines, so it only gets pages that we have been able to read.
-	err = view(path, bbolt.Options{Timeout: wait}, func(tx *bbolt.Tx) error {
-		if tx.Size() > info.Size() {
-			return errors.New("its end is missing")
-		}
-		return readBucket(tx.Cursor().Bucket(), 0)
-	})
-	if err == nil {
-		err = view(path, bbolt.Options{Timeout: wait, PreLoadFreelist: true}, checkPages)
-	}
+	err = check(path, info.Size(), wait)
 	if _, system := errors.AsType[syscall.Errno](err); err == nil || system || errors.Is(err, bbolterrors.ErrTimeout) {
 		return err
 	}
 	return fmt.Errorf("%s is %w (%w)", path, ErrDamaged, err)
+}
+
+func check(path string, size int64, wait time.Duration) error {
+	// bbolt's own check starts goroutines, so it only gets pages that we have been able to read.
+	err := view(path, bbolt.Options{Timeout: wait}, func(tx *bbolt.Tx) error {
+		if tx.Size() > size {
+			return errors.New("its end is missing")
+		}
+		return readBucket(tx.Cursor().Bucket(), 0)
+	})
+	if err != nil {
+		return err
+	}
+	return view(path, bbolt.Options{Timeout: wait, PreLoadFreelist: true}, checkPages)
 }
 
 // view opens the database for reading and calls f. It turns panics and memory faults into an error.

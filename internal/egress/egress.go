@@ -54,10 +54,10 @@ func (d Dialer) DialContext(ctx context.Context, network, address string) (net.C
 func (d Dialer) control(network, address string, c syscall.RawConn) error {
 	if d.Check != nil {
 		to, err := netip.ParseAddrPort(address)
-		if err == nil {
-			err = d.Check(strings.TrimRight(network, "46"), to)
-		}
 		if err != nil {
+			return refusal{err}
+		}
+		if err := d.Check(strings.TrimRight(network, "46"), to); err != nil {
 			return refusal{err}
 		}
 	}
@@ -121,20 +121,24 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 		return t.base.RoundTrip(req)
 	}
 
-	proxy, err := t.base.Proxy(req)
-	if err == nil && proxy == nil {
-		return t.direct.RoundTrip(req)
-	}
-
-	var pinned *http.Request
-	if err == nil {
-		pinned, err = t.pin(req)
-	}
-	if err != nil {
+	refuse := func(err error) (*http.Response, error) {
 		if req.Body != nil {
 			req.Body.Close()
 		}
 		return nil, err
+	}
+
+	proxy, err := t.base.Proxy(req)
+	if err != nil {
+		return refuse(err)
+	}
+	if proxy == nil {
+		return t.direct.RoundTrip(req)
+	}
+
+	pinned, err := t.pin(req)
+	if err != nil {
+		return refuse(err)
 	}
 
 	via := t.base.Clone() // for one request, because the name in the certificate is a setting of the transport

@@ -110,10 +110,10 @@ func (r Receiver) sendMail(ctx context.Context, d egress.Dialer, m Message) erro
 	}
 
 	c, err := smtp.NewClient(conn, host)
-	if err == nil {
-		err = r.converse(c, m)
-	}
 	if err != nil {
+		return r.failure(ctx, err)
+	}
+	if err := r.converse(c, m); err != nil {
 		return r.failure(ctx, err)
 	}
 

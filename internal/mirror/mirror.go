@@ -402,9 +402,12 @@ func (p *pass) special(at place, n *node, info fs.FileInfo) error {
 	} else {
 		err = at.to.Mknod(at.name, stat(info).Mode&syscall.S_IFMT|0o600, uint64(stat(info).Rdev))
 	}
-	if err == nil {
-		err = copyAttributes(at, info, nil, nil)
+	if err != nil {
+		n.current = false
+		return err
 	}
+
+	err = copyAttributes(at, info, nil, nil)
 	n.current = err == nil && n.stamp.isSettled(p.began)
 	return err
 }

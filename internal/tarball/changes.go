@@ -208,10 +208,11 @@ func stageChange(temp, name string, h *tar.Header, content io.Reader) error {
 	if err != nil {
 		like, err = os.Stat(path.Dir(name))
 	}
-	if err == nil {
-		if owner, err := tar.FileInfoHeader(like, ""); err == nil {
-			_ = os.Lchown(temp, owner.Uid, owner.Gid) // only root can
-		}
+	if err != nil {
+		return nil // it keeps our owner
+	}
+	if owner, err := tar.FileInfoHeader(like, ""); err == nil {
+		_ = os.Lchown(temp, owner.Uid, owner.Gid) // only root can
 	}
 	return nil
 }

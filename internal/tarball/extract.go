@@ -213,14 +213,19 @@ func (x *extractor) entry(h *tar.Header, content io.Reader) error {
 		x.Skipped(h.Name, "it is a device, pipe or socket")
 		return nil
 	}
+	if err != nil {
+		return err
+	}
 
-	if err == nil && x.KeepOwners && h.Typeflag != tar.TypeLink { // the file has its owner already
-		err = x.setOwner(name, mode, h)
+	if x.KeepOwners && h.Typeflag != tar.TypeLink { // the file has its owner already
+		if err := x.setOwner(name, mode, h); err != nil {
+			return err
+		}
 	}
-	if err == nil && x.Exact && (h.Typeflag == tar.TypeReg || h.Typeflag == tar.TypeDir) {
-		err = writeAttributes(x.root, name, h) // a change of the owner would remove some
+	if x.Exact && (h.Typeflag == tar.TypeReg || h.Typeflag == tar.TypeDir) {
+		return writeAttributes(x.root, name, h) // a change of the owner would remove some
 	}
-	return err
+	return nil
 }
 
 // setOwner sets the owner of an entry. That clears setuid and setgid, so it sets the mode, too.

@@ -156,18 +156,21 @@ func (w writer) directory(d *safefs.Dir, top string, wanted func(rel string, dir
 
 // entries writes d with its content.
 func (w writer) entries(d *safefs.Dir, top string, wanted func(rel string, dir bool) (take, enter bool)) error {
-	visit := func(e safefs.Entry, name string) (err error) {
+	visit := func(e safefs.Entry, name string) error {
 		take, enter := wanted(e.Path, e.IsDir())
 		if take {
-			var file source
-			if file, err = sourceOf(e, name); err == nil {
-				err = w.entry(file, path.Join(top, e.Path))
+			file, err := sourceOf(e, name)
+			if err != nil {
+				return err
+			}
+			if err := w.entry(file, path.Join(top, e.Path)); err != nil {
+				return err
 			}
 		}
-		if err == nil && e.IsDir() && !enter {
+		if e.IsDir() && !enter {
 			return fs.SkipDir
 		}
-		return err
+		return nil
 	}
 
 	walk := d.WalkSorted
@@ -176,12 +179,19 @@ func (w writer) entries(d *safefs.Dir, top string, wanted func(rel string, dir b
 	}
 
 	info, err := d.Stat(".")
-	if err == nil {
-		err = visit(safefs.Entry{FileInfo: info, Dir: d, Path: "."}, ".")
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		err = walk(func(e safefs.Entry) error { return visit(e, e.Name()) })
+
+	err = visit(safefs.Entry{FileInfo: info, Dir: d, Path: "."}, ".")
+	if errors.Is(err, fs.SkipDir) {
+		return nil
 	}
+	if err != nil {
+		return err
+	}
+
+	err = walk(func(e safefs.Entry) error { return visit(e, e.Name()) })
 	if err != nil && !errors.Is(err, fs.SkipDir) {
 		return err
 	}

@@ -171,11 +171,8 @@ func (d *Set) start(ctx context.Context, s app.StoredLogDrain) *runningDrain {
 		from.Position = d.lines.Last()
 	}
 
-	full, err := d.decrypt(s)
-	if err == nil {
-		r.drain, err = New(full, d.lines, from, d.dialer(s.Name, s.Restricted))
-	}
-	if err != nil {
+	var err error
+	if r.drain, err = d.newDrain(s, from); err != nil {
 		d.log.Error("can't start a log drain", "drain", s.Name, "err", err)
 		r.problem = err.Error()
 		return r
@@ -186,6 +183,14 @@ func (d *Set) start(ctx context.Context, s app.StoredLogDrain) *runningDrain {
 	running.Go(func() { r.drain.Run(ctx) })
 	r.stop = func() { cancel(); running.Wait() }
 	return r
+}
+
+func (d *Set) newDrain(s app.StoredLogDrain, from State) (*Drain, error) {
+	full, err := d.decrypt(s)
+	if err != nil {
+		return nil, err
+	}
+	return New(full, d.lines, from, d.dialer(s.Name, s.Restricted))
 }
 
 // stop stops a drain and remembers its state. The caller holds d.mu.

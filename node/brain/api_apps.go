@@ -72,31 +72,39 @@ func (s appsAPI) Create(ctx context.Context, a app.App) (app.App, error) {
 
 // Update resolves the image again if the image has changed, if pull is set, if a.Digest is where the tag has moved to,
 // or if the request has a registry login.
-func (s appsAPI) Update(ctx context.Context, a app.App, o app.RolloutOptions, pull bool) (app.App, error) {
+func (s appsAPI) Update(ctx context.Context, a app.App, o app.RolloutOptions, pull bool) (_ app.App, err error) {
 	if err := s.l.checkEntry(ctx, a.Name, a); err != nil {
 		return a, err
 	}
 
 	now, err := s.Scheduler.Status(a.Name)
-	if err == nil {
-		err = s.l.checkNFSServers(ctx, a.Name, now.App.Volumes, a.Volumes)
-	}
-	if err == nil && pull && a.IsFromCompose() {
-		_, err = s.l.images.Pull(ctx, api.PullRequest{TagName: api.TagName{Project: app.ProjectOf(a.Name), Name: a.Image}})
-	}
 	if err != nil {
 		return a, err
 	}
+	if err := s.l.checkNFSServers(ctx, a.Name, now.App.Volumes, a.Volumes); err != nil {
+		return a, err
+	}
+	if pull && a.IsFromCompose() {
+		if _, err := s.l.images.Pull(ctx, api.PullRequest{TagName: api.TagName{Project: app.ProjectOf(a.Name), Name: a.Image}}); err != nil {
+			return a, err
+		}
+	}
 
-	undo := func() {}
 	same := a.Image == now.App.Image
 	pull = pull || s.l.images.HasMovedTo(ctx, now.App, a.Digest)
 	a.Digest = ""
 
 	if pull || !same || app.PullCredentialsFromContext(ctx).Username != "" {
+		var undo func()
 		if a, undo, err = s.l.images.Pin(ctx, images.OwnerApp+a.Name, a); err != nil {
 			return a, err
 		}
+		defer func() {
+			if err != nil {
+				undo()
+			}
+		}()
+
 		if same && !pull {
 			a.Digest = now.App.Digest
 		} else {
@@ -105,16 +113,13 @@ func (s appsAPI) Update(ctx context.Context, a app.App, o app.RolloutOptions, pu
 	} else {
 		err = s.l.images.UseFiles(ctx, app.ProjectOf(a.Name), a)
 	}
-	if err == nil {
-		err = s.l.services.CheckUpdate(ctx, now.App, a)
-	}
-	if err == nil {
-		a, err = s.Scheduler.Update(ctx, a, o)
-	}
 	if err != nil {
-		undo()
+		return a, err
 	}
-	return a, err
+	if err := s.l.services.CheckUpdate(ctx, now.App, a); err != nil {
+		return a, err
+	}
+	return s.Scheduler.Update(ctx, a, o)
 }
 
 // DryRunCreate also considers the platforms of the image.
@@ -183,12 +188,12 @@ func (s tasksAPI) CreateTask(ctx context.Context, t app.Task) (app.Task, error) 
 	t = t.For(app.PrincipalFromContext(ctx))
 	t.App = spec
 	if t.Build != nil { // its user is waiting
-		err = t.App.CheckPlatform(s.Cells())
+		if err := t.App.CheckPlatform(s.Cells()); err != nil {
+			undo()
+			return t, err
+		}
 	}
-	if err == nil {
-		t, err = s.Scheduler.CreateTask(ctx, t)
-	}
-	if err != nil {
+	if t, err = s.Scheduler.CreateTask(ctx, t); err != nil {
 		undo()
 		return t, err
 	}

@@ -157,20 +157,22 @@ func (b *brain) connect(ctx context.Context, n follower, local *config.CellConfi
 		return err
 	}
 
-	var err error
-	if c, ok := n.(*cell.Cell); ok {
-		err = c.Open(ctx)
-	}
-	if err == nil {
-		err = b.openRoutes(n)
-	}
-	if err == nil {
-		err = n.Connect(b.credentials, "https://"+b.apiAddress(), b.members)
-	}
-	if err != nil {
+	if err := b.connectFollower(ctx, n); err != nil {
 		return errors.Join(err, b.members.Close())
 	}
 	return nil
+}
+
+func (b *brain) connectFollower(ctx context.Context, n follower) error {
+	if c, ok := n.(*cell.Cell); ok {
+		if err := c.Open(ctx); err != nil {
+			return err
+		}
+	}
+	if err := b.openRoutes(n); err != nil {
+		return err
+	}
+	return n.Connect(b.credentials, "https://"+b.apiAddress(), b.members)
 }
 
 // group returns all parts of the process. joined says that the brain has just joined others.

@@ -205,10 +205,11 @@ func (b *brain) serveCopy(w http.ResponseWriter, r *http.Request) {
 	if l == nil {
 		err = app.ErrNoLeader
 	}
-	if err == nil {
-		err = l.applyOptions(peer.Caller(r), in.Options)
-	}
 	if err != nil {
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		return
+	}
+	if err := l.applyOptions(peer.Caller(r), in.Options); err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return
 	}

@@ -34,16 +34,9 @@ func (b *brain) campaign(ctx context.Context) (*leader, error) {
 func (b *brain) leadWhenElected(ctx context.Context) error {
 	retry := backoff.Backoff{First: firstTermRetry, Longest: maxTermRetry}
 	for {
-		l, err := b.leader.Load(), error(nil) // a single brain has opened the first term during startup
-		if l == nil {
-			l, err = b.campaign(ctx)
-		}
-		if err == nil {
-			err = l.lead(ctx)
-		}
-
+		hasLed, err := b.leadOnce(ctx)
 		switch {
-		case ctx.Err() != nil && l == nil:
+		case ctx.Err() != nil && !hasLed:
 			return nil
 		case ctx.Err() != nil:
 			return err
@@ -58,6 +51,19 @@ func (b *brain) leadWhenElected(ctx context.Context) error {
 			return nil
 		}
 	}
+}
+
+// leadOnce waits to be elected, and leads for one term.
+func (b *brain) leadOnce(ctx context.Context) (hasLed bool, err error) {
+	if l := b.leader.Load(); l != nil { // a single brain has opened the first term during startup
+		return true, l.lead(ctx)
+	}
+
+	l, err := b.campaign(ctx)
+	if err != nil {
+		return l != nil, err
+	}
+	return true, l.lead(ctx)
 }
 
 // stepDown lets another brain try to lead, if there is one: the reason for a failed term may be on this machine.

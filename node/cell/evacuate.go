@@ -99,11 +99,7 @@ func (c *Cell) undrainOnStart(ctx context.Context) error {
 			break
 		}
 
-		err := c.client.Undrain(ctx, c.cfg.ID)
-		if err == nil {
-			err = os.Remove(mark)
-		}
-		if err != nil && ctx.Err() == nil {
+		if err := c.undrain(ctx, mark); err != nil && ctx.Err() == nil {
 			c.log.Warn("can't end the evacuation, the cell accepts no instances yet; retrying", "cell", c.cfg.ID, "err", err)
 		}
 		if !backoff.Sleep(ctx, undrainRetry) {
@@ -113,4 +109,12 @@ func (c *Cell) undrainOnStart(ctx context.Context) error {
 
 	<-ctx.Done()
 	return nil
+}
+
+// undrain ends the cell's evacuation, and removes the file that marks it.
+func (c *Cell) undrain(ctx context.Context, mark string) error {
+	if err := c.client.Undrain(ctx, c.cfg.ID); err != nil {
+		return err
+	}
+	return os.Remove(mark)
 }

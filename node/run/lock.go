@@ -30,11 +30,10 @@ func LockDir(dir string) (release func(), err error) {
 		return nil, errors.Join(
 			fmt.Errorf("lattice is already running with the data directory %s (process %d); stop it with `lattice down`", dir, pid), f.Close())
 	}
-
-	if err == nil {
-		err = errors.Join(f.Truncate(0), errOf(f.WriteAt([]byte(strconv.Itoa(os.Getpid())), 0)))
-	}
 	if err != nil {
+		return nil, errors.Join(fmt.Errorf("lock the data directory: %w", err), f.Close())
+	}
+	if err := errors.Join(f.Truncate(0), errOf(f.WriteAt([]byte(strconv.Itoa(os.Getpid())), 0))); err != nil {
 		return nil, errors.Join(fmt.Errorf("lock the data directory: %w", err), f.Close())
 	}
 

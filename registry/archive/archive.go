@@ -82,15 +82,7 @@ func eachFile(path string, fn func(*tar.Header, io.Reader) error) error {
 	}
 
 	for tr := tar.NewReader(f); ; {
-		h, err := tr.Next()
-		if err == nil && h.Size > info.Size() { // a sparse file, which could fill the disk
-			err = fmt.Errorf("%.100q is larger than the archive", h.Name)
-		}
-		if err == nil {
-			err = fn(h, tr)
-		}
-
-		switch {
+		switch err := nextFile(tr, info.Size(), fn); {
 		case errors.Is(err, io.EOF):
 			return nil
 		case err != nil:
@@ -98,6 +90,18 @@ func eachFile(path string, fn func(*tar.Header, io.Reader) error) error {
 				path, err)
 		}
 	}
+}
+
+// nextFile calls fn with the next file of an archive of the given size.
+func nextFile(tr *tar.Reader, size int64, fn func(*tar.Header, io.Reader) error) error {
+	h, err := tr.Next()
+	if err != nil {
+		return err
+	}
+	if h.Size > size { // a sparse file, which could fill the disk
+		return fmt.Errorf("%.100q is larger than the archive", h.Name)
+	}
+	return fn(h, tr)
 }
 
 // openDocker reads an archive written by docker save.

@@ -59,10 +59,10 @@ func packEntry(h tar.Header, text string) (Files, error) {
 	h.Format = tar.FormatPAX
 	return packFiles(func(w io.Writer) error {
 		tw := tar.NewWriter(w)
-		err := tw.WriteHeader(&h)
-		if err == nil {
-			_, err = io.WriteString(tw, text)
+		if err := tw.WriteHeader(&h); err != nil {
+			return errors.Join(err, tw.Close())
 		}
+		_, err := io.WriteString(tw, text)
 		return errors.Join(err, tw.Close())
 	})
 }

@@ -20,15 +20,30 @@ import (
 // goes to an event loop, or to net/http for HTTP/2, unless an app gets the raw connection.
 func (s *server) handshake(conn *net.TCPConn, slot *connlimit.Slot) {
 	stop := s.limitHandshake(conn)
-	early, peer, err := s.readProxyHeader(conn)
-	if client := s.router.LimitedClient(addrOf(peer)); err == nil && client != slot.Client() { // the header has named the client
+	hangUp := func() {
+		conn.Close()
 		slot.Release()
-		slot = s.admit(conn, client)
-		if slot == nil {
-			err = net.ErrClosed
+		s.connClosed(false)
+	}
+	fail := func(err error) {
+		stop()
+		s.router.Log.Debug("handshake failed", "peer", conn.RemoteAddr(), "err", err)
+		hangUp()
+	}
+
+	early, peer, err := s.readProxyHeader(conn)
+	if err != nil {
+		fail(err)
+		return
+	}
+	if client := s.router.LimitedClient(addrOf(peer)); client != slot.Client() { // the header has named the client
+		slot.Release()
+		if slot = s.admit(conn, client); slot == nil {
+			fail(net.ErrClosed)
+			return
 		}
 	}
-	if err == nil && s.mayPassThrough() {
+	if s.mayPassThrough() {
 		var served bool
 		stop() // its deadline must not hit a connection that is passed through
 		if early, served = s.passThrough(conn, slot, peer, early); served {
@@ -40,37 +55,34 @@ func (s *server) handshake(conn *net.TCPConn, slot *connlimit.Slot) {
 	}
 
 	var c *tlsConn
-	if err == nil && s.tlsConfig != nil {
+	if s.tlsConfig != nil {
 		c = &tlsConn{socket: conn, peer: peer, early: early}
 		c.Conn = tls.Server((*tlsTransport)(c), s.tlsConfig)
-		err = c.HandshakeContext(s.baseCtx)
+		if err := c.HandshakeContext(s.baseCtx); err != nil {
+			fail(err)
+			return
+		}
 	}
 
 	stop()
-	if err == nil {
-		err = conn.SetDeadline(time.Time{})
+	if err := conn.SetDeadline(time.Time{}); err != nil {
+		fail(err)
+		return
 	}
-
-	switch {
-	case err != nil:
-		s.router.Log.Debug("handshake failed", "peer", conn.RemoteAddr(), "err", err)
-	case c == nil:
+	if c == nil {
 		s.assignToLoop(conn, slot, peer, early, nil)
 		return
-	default:
-		switch c.ConnectionState().NegotiatedProtocol {
-		case "h2":
-			s.connClosed(false)
-			s.netHTTP.ServeConn(c.Conn, conn, slot)
-			return
-		case "", "http/1.1":
-			s.assignToLoop(conn, slot, peer, nil, c)
-			return
-		} // otherwise it was an ACME tls-alpn-01 challenge, which ends after the handshake
 	}
-	conn.Close()
-	slot.Release()
-	s.connClosed(false)
+
+	switch c.ConnectionState().NegotiatedProtocol {
+	case "h2":
+		s.connClosed(false)
+		s.netHTTP.ServeConn(c.Conn, conn, slot)
+	case "", "http/1.1":
+		s.assignToLoop(conn, slot, peer, nil, c)
+	default: // an ACME tls-alpn-01 challenge, which ends after the handshake
+		hangUp()
+	}
 }
 
 // passThrough calls router.Passthrough.Serve, and ends it if the connection has to make room.

@@ -70,10 +70,11 @@ func (l *eventLoop) dialUpstream(c *clientConn) {
 	}
 
 	fd, err := startConnect(to)
-	if err == nil {
-		c.upstream, err = l.register(fd, c)
-	}
 	if err != nil {
+		l.attemptFailed(c, dialError(err))
+		return
+	}
+	if c.upstream, err = l.register(fd, c); err != nil {
 		l.attemptFailed(c, dialError(err))
 		return
 	}

@@ -267,13 +267,13 @@ func (m *Member) HandOver(ctx context.Context) error {
 // change makes a call, and waits until Status shows its effect.
 func (m *Member) change(ctx context.Context, method string, args any, what string) error {
 	p, err := m.running()
-	if err == nil {
-		err = p.call(ctx, method, args, nil)
-	}
-	if err == nil {
-		err = m.refresh(ctx, p)
-	}
 	if err != nil {
+		return fmt.Errorf("%s: %w", what, err)
+	}
+	if err := p.call(ctx, method, args, nil); err != nil {
+		return fmt.Errorf("%s: %w", what, err)
+	}
+	if err := m.refresh(ctx, p); err != nil {
 		return fmt.Errorf("%s: %w", what, err)
 	}
 	return nil

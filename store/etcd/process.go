@@ -84,10 +84,11 @@ func startProcess(unpack Unpack, lock *os.File, log *slog.Logger) (*process, err
 		SysProcAttr: &syscall.SysProcAttr{Setpgid: true},
 	}
 	messages, err := cmd.StderrPipe()
-	if err == nil {
-		err = cmd.Start()
-	}
 	if err != nil {
+		ours.Close()
+		return nil, err
+	}
+	if err := cmd.Start(); err != nil {
 		ours.Close()
 		return nil, err
 	}

@@ -55,15 +55,19 @@ func (s *Store) SaveArchive(ctx context.Context, b app.VolumeBackup, archive io.
 	b.SHA256 = hex.EncodeToString(r.sum.Sum(nil))
 	b.Project = ""
 
-	data, err := json.MarshalIndent(b, "", "  ")
-	if err == nil {
-		err = s.files().put(ctx, b.Name+manifestSuffix, strings.NewReader(string(data)+"\n"), int64(len(data)+1))
-	}
-	if err != nil {
+	if err := s.putManifest(ctx, b); err != nil {
 		err = errors.Join(err, s.files().remove(context.WithoutCancel(ctx), b.Name+archiveSuffix))
 		return b, fmt.Errorf("write the description of backup %s to %s: %w", b.Name, s.where(), err)
 	}
 	return b, nil
+}
+
+func (s *Store) putManifest(ctx context.Context, b app.VolumeBackup) error {
+	data, err := json.MarshalIndent(b, "", "  ")
+	if err != nil {
+		return err
+	}
+	return s.files().put(ctx, b.Name+manifestSuffix, strings.NewReader(string(data)+"\n"), int64(len(data)+1))
 }
 
 // OpenArchive returns an archive's description and content. If the content has changed since being saved, the last read
@@ -150,12 +154,14 @@ func (s *Store) removeArchive(ctx context.Context, name string) error {
 		return err
 	}
 
-	err := s.files().remove(ctx, name+manifestSuffix) // first: from now on it doesn't exist
-	if err == nil {
-		err = s.files().remove(ctx, name+archiveSuffix)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("delete the backup %s from %s: %w", name, s.where(), err)
+	for _, suffix := range []string{manifestSuffix, archiveSuffix} { // without its manifest, the backup doesn't exist
+		err := s.files().remove(ctx, name+suffix)
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		if err != nil {
+			return fmt.Errorf("delete the backup %s from %s: %w", name, s.where(), err)
+		}
 	}
 	return nil
 }

@@ -208,13 +208,15 @@ func (s *Store) describe(ctx context.Context, r *repository, files map[string][]
 	a.snapshots = files
 	a.onlyThese = true
 	out, err := a.output("snapshots", "--json", "--no-lock")
+	if err != nil {
+		return map[string]app.VolumeBackup{}, err
+	}
+
 	var snapshots []struct {
 		ID   string
 		Tags []string
 	}
-	if err == nil {
-		err = json.Unmarshal(out, &snapshots)
-	}
+	err = json.Unmarshal(out, &snapshots)
 
 	all := map[string]app.VolumeBackup{}
 	for _, snapshot := range snapshots {

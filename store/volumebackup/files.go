@@ -66,10 +66,11 @@ type seekable interface {
 // section implements files.open for an open file, and closes f on failure.
 func section(f seekable, offset, length int64) (io.ReadCloser, int64, error) {
 	info, err := f.Stat()
-	if err == nil {
-		_, err = f.Seek(offset, io.SeekStart)
-	}
 	if err != nil {
+		f.Close()
+		return nil, 0, err
+	}
+	if _, err := f.Seek(offset, io.SeekStart); err != nil {
 		f.Close()
 		return nil, 0, err
 	}

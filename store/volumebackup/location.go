@@ -149,11 +149,7 @@ type copier struct {
 
 // checkTarget fails unless the new location can be written, and the passphrase opens the repositories that only it has.
 func (c *copier) checkTarget(ctx context.Context, copies bool) error {
-	probe := ".probe-" + rand.Text()
-	err := c.to.files().put(ctx, probe, strings.NewReader("\n"), 1)
-	if err == nil {
-		err = c.to.files().remove(ctx, probe)
-	}
+	err := c.probeTarget(ctx)
 	if errors.Is(err, syscall.EROFS) {
 		err = fmt.Errorf("%w; if the brain is a service without a cell, add the directory to ReadWritePaths with 'systemctl edit lattice'", err)
 	}
@@ -169,6 +165,15 @@ func (c *copier) checkTarget(ctx context.Context, copies bool) error {
 	others = slices.DeleteFunc(others, func(r *repository) bool { return copies && c.from.keyID(r) != "" }) // see planRepository
 	return c.to.testPassphrase(ctx, others, c.from.passphrase(), "choose another location, or first make that the cluster's passphrase "+
 		"with 'ltc volume backups passphrase --change --passphrase-file FILE'")
+}
+
+// probeTarget writes a file to the new location, and deletes it.
+func (c *copier) probeTarget(ctx context.Context) error {
+	probe := ".probe-" + rand.Text()
+	if err := c.to.files().put(ctx, probe, strings.NewReader("\n"), 1); err != nil {
+		return err
+	}
+	return c.to.files().remove(ctx, probe)
 }
 
 // A copyPlan is what the new location needs. Its names are relative to the location.

@@ -134,10 +134,12 @@ func (s *sftpServer) connect(ctx context.Context) (*sftpConn, error) {
 	defer context.AfterFunc(ctx, func() { raw.Close() })()
 
 	conn, channels, requests, err := ssh.NewClientConn(raw, address, cfg)
-	var client *sftp.Client
-	if err == nil {
-		client, err = sftp.NewClient(ssh.NewClient(conn, channels, requests), sftp.UseConcurrentWrites(true))
+	if err != nil {
+		raw.Close()
+		return nil, fmt.Errorf("log in as %s: %w", s.user, err)
 	}
+
+	client, err := sftp.NewClient(ssh.NewClient(conn, channels, requests), sftp.UseConcurrentWrites(true))
 	if err != nil {
 		raw.Close()
 		return nil, fmt.Errorf("log in as %s: %w", s.user, err)
@@ -202,24 +204,34 @@ func (s *sftpServer) put(ctx context.Context, name string, r io.Reader, size int
 			return fmt.Errorf("create a file in %s: %w", dir, err)
 		}
 
-		_ = f.Chmod(0o600) // some servers refuse, and the content is encrypted anyway
-		n, err := io.CopyBuffer(struct{ io.Writer }{f}, readFunc(func(p []byte) (int, error) { return fill(r, p) }), make([]byte, 256<<10))
-		if err == nil && n < size {
-			err = io.ErrUnexpectedEOF
-		}
-		if err == nil {
-			err = c.sync(f)
-		}
-		closeErr := f.Close()
-		if err = cmp.Or(err, closeErr); err == nil {
-			err = c.rename(temp, file)
-		}
-		if err != nil {
+		fail := func(err error) error {
 			_ = c.Remove(temp) // or the next prune does it
 			return fmt.Errorf("write %s: %w", file, err)
 		}
+
+		_ = f.Chmod(0o600) // some servers refuse, and the content is encrypted anyway
+		err = c.write(f, r, size)
+		closeErr := f.Close()
+		if err := cmp.Or(err, closeErr); err != nil {
+			return fail(err)
+		}
+		if err := c.rename(temp, file); err != nil {
+			return fail(err)
+		}
 		return c.syncDir(dir)
 	})
+}
+
+// write copies r, which has at least size bytes, to f, and syncs f.
+func (c *sftpConn) write(f *sftp.File, r io.Reader, size int64) error {
+	n, err := io.CopyBuffer(struct{ io.Writer }{f}, readFunc(func(p []byte) (int, error) { return fill(r, p) }), make([]byte, 256<<10))
+	if err != nil {
+		return err
+	}
+	if n < size {
+		return io.ErrUnexpectedEOF
+	}
+	return c.sync(f)
 }
 
 // fill reads until p is full, or r fails. A large write is sent as many requests at once, instead of waiting for each.
@@ -266,14 +278,18 @@ func (c *sftpConn) sync(f *sftp.File) error {
 // syncDir is sync for a directory. A refusal by the server is not an error: OpenSSH can sync directories, but the
 // protocol doesn't promise that.
 func (c *sftpConn) syncDir(dir string) error {
-	f, err := c.Open(dir)
-	if err == nil {
-		err = errors.Join(c.sync(f), f.Close())
-	}
-	if errors.Is(err, sftp.ErrSSHFxConnectionLost) {
+	if err := c.syncPath(dir); errors.Is(err, sftp.ErrSSHFxConnectionLost) {
 		return err
 	}
 	return nil
+}
+
+func (c *sftpConn) syncPath(name string) error {
+	f, err := c.Open(name)
+	if err != nil {
+		return err
+	}
+	return errors.Join(c.sync(f), f.Close())
 }
 
 func (s *sftpServer) open(ctx context.Context, name string, offset, length int64) (io.ReadCloser, int64, error) {

@@ -45,10 +45,10 @@ func (c *Cluster) AddBrain(name string, flags ...string) *Node {
 	config.AddBrainFlags(fs)
 
 	cfg, err := config.Brain(n.parse(fs, n.portFlags(), c.joinFlags(n), flags), "")
-	if err == nil {
-		err = config.Names{Brain: name}.Save(n.DataDir) // all machines have the same host name
-	}
 	if err != nil {
+		c.t.Fatal(err)
+	}
+	if err := (config.Names{Brain: name}).Save(n.DataDir); err != nil { // all machines have the same host name
 		c.t.Fatal(err)
 	}
 

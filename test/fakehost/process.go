@@ -198,14 +198,16 @@ func (p *Process) ReceiveBuild() (config app.BuilderConfig, err error) {
 	defer conn.Close()
 
 	data, err := io.ReadAll(conn)
-	if err == nil {
-		line, source, _ := bytes.Cut(data, []byte("\n"))
-		p.Source = source
-		err = json.Unmarshal(line, &config)
+	if err != nil {
+		return config, err
 	}
-	if err == nil {
-		_, err = io.WriteString(conn, "ok\n")
+
+	line, source, _ := bytes.Cut(data, []byte("\n"))
+	p.Source = source
+	if err := json.Unmarshal(line, &config); err != nil {
+		return config, err
 	}
+	_, err = io.WriteString(conn, "ok\n")
 	return config, err
 }
 

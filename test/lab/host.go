@@ -104,17 +104,22 @@ func (h *Host) InNetwork(fn func() error) error {
 	done := make(chan error)
 	go func() { // the thread enters the namespace and ends with the goroutine
 		runtime.LockOSThread()
-		f, err := os.Open("/run/netns/" + h.Namespace)
-		if err == nil {
-			err = unix.Setns(int(f.Fd()), unix.CLONE_NEWNET)
-			f.Close()
+		if err := h.enterNetwork(); err != nil {
+			done <- err
+			return
 		}
-		if err == nil {
-			err = fn()
-		}
-		done <- err
+		done <- fn()
 	}()
 	return <-done
+}
+
+func (h *Host) enterNetwork() error {
+	f, err := os.Open("/run/netns/" + h.Namespace)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return unix.Setns(int(f.Fd()), unix.CLONE_NEWNET)
 }
 
 // Dial connects from inside the host's network, within five seconds. addr must not have a host name, which would be

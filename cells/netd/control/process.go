@@ -123,18 +123,9 @@ func (p *Process) connect() (*net.UnixConn, error) {
 			return dial(p.Dir)
 		}
 
-		current, err := p.isCurrent(conn)
+		current, err := p.keepOrReplace(conn, deadline)
 		if current {
 			return conn, nil
-		}
-		if err == nil {
-			err = json.NewEncoder(conn).Encode(Request{Replace: p.Program})
-		}
-		if err == nil {
-			err = conn.SetReadDeadline(deadline)
-		}
-		if err == nil {
-			_, err = conn.Read(make([]byte, 1))
 		}
 		conn.Close()
 		if !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) {
@@ -144,6 +135,22 @@ func (p *Process) connect() (*net.UnixConn, error) {
 			return nil, errors.New("replace lattice-netd: the old version is still running")
 		}
 	}
+}
+
+// keepOrReplace reports whether the process at conn is current. Otherwise it asks for its replacement, and returns the error with
+// which the connection ends.
+func (p *Process) keepOrReplace(conn *net.UnixConn, deadline time.Time) (current bool, err error) {
+	if current, err := p.isCurrent(conn); current || err != nil {
+		return current, err
+	}
+	if err := json.NewEncoder(conn).Encode(Request{Replace: p.Program}); err != nil {
+		return false, err
+	}
+	if err := conn.SetReadDeadline(deadline); err != nil {
+		return false, err
+	}
+	_, err = conn.Read(make([]byte, 1))
+	return false, err
 }
 
 // isCurrent reports whether the program at the other end is the version that

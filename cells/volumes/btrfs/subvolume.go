@@ -89,20 +89,21 @@ func Delete(path string) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
+	if err != nil {
+		return err
+	}
 
-	destroy := func() error {
-		return ioctl("delete a subvolume in", filepath.Dir(path), iocSnapDestroy, named(filepath.Base(path)))
-	}
-	if err == nil {
-		err = destroy()
-	}
+	err = ioctl("delete a subvolume in", filepath.Dir(path), iocSnapDestroy, named(filepath.Base(path)))
 	if errors.Is(err, unix.ENOTEMPTY) {
 		return os.RemoveAll(path) // an empty subvolume can be removed like a directory
 	}
-	if err == nil { // kernels before 6.11 keep the quota group forever; deleting fails if there is no group
-		_ = ioctl("delete a quota group of", filepath.Dir(path), iocQgroupCreate, &[2]uint64{0, info.ID})
+	if err != nil {
+		return err
 	}
-	return err
+
+	// Kernels before 6.11 keep the quota group forever. Deleting fails if there is no group.
+	_ = ioctl("delete a quota group of", filepath.Dir(path), iocQgroupCreate, &[2]uint64{0, info.ID})
+	return nil
 }
 
 // Info describes a subvolume, as of the last sync.

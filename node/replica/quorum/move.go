@@ -46,13 +46,7 @@ func (r *Roster) moveToEtcd(ctx context.Context) (err error) {
 	defer cancel()
 
 	saved := memberFile{ID: self.ID, Name: self.Name, Brains: []api.BrainEntry{self}}
-	backend, err := m.campaign(ctx)
-	if err == nil {
-		err = r.store.Move(backend, func() error { return q.commitMove(true, saved.write(q.cfg.Dir)) })
-	} else if status, _ := m.Status(); status.Problem != "" { // such as a full disk
-		err = errors.New(status.Problem)
-	}
-	if err != nil {
+	if err := r.moveToMember(ctx, m, saved); err != nil {
 		m.stop()
 		return fmt.Errorf("move the store of the brain %s to etcd: %w", self.Name, errors.Join(err, r.cleanUpAfterFailure(false)))
 	}
@@ -60,6 +54,18 @@ func (r *Roster) moveToEtcd(ctx context.Context) (err error) {
 	q.set(m, saved)
 	r.finishMove("the store is now in etcd, for several brains")
 	return nil
+}
+
+// moveToMember moves the store to m, once that leads.
+func (r *Roster) moveToMember(ctx context.Context, m *member, saved memberFile) error {
+	backend, err := m.campaign(ctx)
+	if err != nil {
+		if status, _ := m.Status(); status.Problem != "" { // such as a full disk
+			return errors.New(status.Problem)
+		}
+		return err
+	}
+	return r.store.Move(backend, func() error { return r.q.commitMove(true, saved.write(r.q.cfg.Dir)) })
 }
 
 // moveToFile makes the last of several brains a single one. The term goes on.
@@ -73,10 +79,10 @@ func (r *Roster) moveToFile() error {
 	}
 
 	file, err := store.OpenFile(filepath.Join(q.cfg.Dir, StoreFile))
-	if err == nil {
-		err = r.store.Move(file, func() error { return q.commitMove(false, removeMemberFile(q.cfg.Dir)) })
-	}
 	if err != nil {
+		return errors.Join(err, r.cleanUpAfterFailure(true))
+	}
+	if err := r.store.Move(file, func() error { return q.commitMove(false, removeMemberFile(q.cfg.Dir)) }); err != nil {
 		return errors.Join(err, r.cleanUpAfterFailure(true))
 	}
 

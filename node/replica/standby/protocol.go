@@ -67,12 +67,12 @@ func serve(sendAll sender) http.HandlerFunc {
 			return http.NewResponseController(w).Flush()
 		}
 
-		err := send(message{})
-		end := message{End: true}
-		if err == nil {
-			err = sendAll(req.Context(), r, send)
+		if send(message{}) != nil {
+			return // the other brain has gone
 		}
-		if err != nil {
+
+		end := message{End: true}
+		if err := sendAll(req.Context(), r, send); err != nil {
 			end.Error = err.Error()
 		}
 		_ = send(end) // the other brain notices if it's missing

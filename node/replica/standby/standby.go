@@ -164,20 +164,24 @@ func (c *Copier) catchUp(ctx context.Context, path string, drains *drain.Set) {
 // reserveNumbers returns the number above which this term's events begin. The number is in the store, because a leader
 // can die before another brain has any of that leader's events.
 func (c *Copier) reserveNumbers(st table.Store) (floor uint64) {
+	warn := func(err error) {
+		c.Log.Warn("can't reserve numbers for events, so the next leader may use some of them again", "err", err)
+	}
+
 	floors, err := table.Open[uint64](st, kindEvents)
-	if err == nil {
-		floor, _ = floors.Get(rowFloor)
-		if floor == 0 && len(c.others()) == 0 {
-			return 0 // a single brain knows all its events
-		}
+	if err != nil {
+		warn(err)
+		return c.Events.NextFloor(0)
+	}
+
+	floor, _ = floors.Get(rowFloor)
+	if floor == 0 && len(c.others()) == 0 {
+		return 0 // a single brain knows all its events
 	}
 
 	floor = c.Events.NextFloor(floor)
-	if err == nil {
-		err = floors.Put(rowFloor, floor)
-	}
-	if err != nil {
-		c.Log.Warn("can't reserve numbers for events, so the next leader may use some of them again", "err", err)
+	if err := floors.Put(rowFloor, floor); err != nil {
+		warn(err)
 	}
 	return floor
 }

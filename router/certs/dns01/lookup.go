@@ -45,10 +45,12 @@ func (c Config) locate(ctx context.Context, name string) (place, error) {
 	}
 
 	for _, start := range dns.Split(name) {
-		var found []dns.RR
-		if err == nil {
-			found, err = c.lookUp(ctx, name[start:], dns.TypeSOA)
+		if err != nil {
+			break
 		}
+
+		var found []dns.RR
+		found, err = c.lookUp(ctx, name[start:], dns.TypeSOA)
 		if len(found) > 0 {
 			return place{name, name[start:], propagationTimeout}, nil
 		}

@@ -153,11 +153,7 @@ func (r *Records) job(rec record, add bool) (*job, error) {
 
 // keep adds a record, and removes the record when no longer needed. The result is the error of the removal.
 func (r *Records) keep(needed context.Context, rec record, j *job, add bool) error {
-	p, err := r.cfg.open()
-	var at place
-	if err == nil {
-		at, err = r.cfg.locate(r.ctx, "_acme-challenge."+rec.domain+".")
-	}
+	p, at, err := r.find(rec)
 
 	change := func(do func(context.Context, string, []libdns.Record) ([]libdns.Record, error)) error {
 		ctx, cancel := context.WithTimeout(r.ctx, providerTimeout)
@@ -187,4 +183,14 @@ func (r *Records) keep(needed context.Context, rec record, j *job, add bool) err
 		return failed
 	}
 	return nil
+}
+
+// find returns the provider of a record, and the record's place.
+func (r *Records) find(rec record) (provider, place, error) {
+	p, err := r.cfg.open()
+	if err != nil {
+		return nil, place{}, err
+	}
+	at, err := r.cfg.locate(r.ctx, "_acme-challenge."+rec.domain+".")
+	return p, at, err
 }

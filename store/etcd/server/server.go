@@ -274,9 +274,12 @@ func peerTLS(t control.TLS) (transport.TLSInfo, error) {
 	var errs []error
 	file := func(pem []byte) string {
 		fd, err := unix.MemfdCreate("pem", unix.MFD_CLOEXEC)
-		if err == nil {
-			_, err = unix.Write(fd, pem)
+		if err != nil {
+			errs = append(errs, err)
+			return ""
 		}
+
+		_, err = unix.Write(fd, pem)
 		errs = append(errs, err)
 		return "/proc/self/fd/" + strconv.Itoa(fd)
 	}

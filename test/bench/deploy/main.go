@@ -36,11 +36,13 @@ func main() {
 	want := flag.String("want", "", "the page's new text")
 	flag.Parse()
 	r, err := measure(*url, *host, *want, exec.Command(flag.Arg(0), flag.Args()[1:]...))
-	r.Name = *name
-	if err == nil {
-		err = json.NewEncoder(os.Stdout).Encode(r)
-	}
 	if err != nil {
+		fmt.Fprintf(os.Stderr, "%s: %v\n", *name, err)
+		os.Exit(1)
+	}
+
+	r.Name = *name
+	if err := json.NewEncoder(os.Stdout).Encode(r); err != nil {
 		fmt.Fprintf(os.Stderr, "%s: %v\n", *name, err)
 		os.Exit(1)
 	}

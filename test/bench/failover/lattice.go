@@ -82,13 +82,13 @@ func (c *lattice) call(h *lab.Host, fn func(*client.Client) error) error {
 func (c *lattice) settle(ctx context.Context) (leader *lab.Host, index int, err error) {
 	err = until(ctx, func(ctx context.Context) error {
 		return c.call(c.hosts[0], func(cl *client.Client) (err error) {
-			if leader, err = c.leader(ctx, cl); err == nil {
-				index, err = c.spread(ctx, cl, leader)
+			if leader, err = c.leader(ctx, cl); err != nil {
+				return err
 			}
-			if err == nil {
-				err = c.reachFromAll(ctx, index)
+			if index, err = c.spread(ctx, cl, leader); err != nil {
+				return err
 			}
-			return err
+			return c.reachFromAll(ctx, index)
 		})
 	})
 	return leader, index, err

@@ -38,10 +38,10 @@ func main() {
 	}
 
 	r, err := run(ctx, *cuts, *nomad, *logs)
-	if err == nil {
-		err = json.NewEncoder(os.Stdout).Encode(r)
-	}
 	if err != nil {
+		log.Fatal("bench-failover: ", err)
+	}
+	if err := json.NewEncoder(os.Stdout).Encode(r); err != nil {
 		log.Fatal("bench-failover: ", err)
 	}
 }

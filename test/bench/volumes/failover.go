@@ -92,8 +92,11 @@ func startTrio(l *lab.Lab, binary string, start func(name string, args ...string
 	}
 
 	img, err := lab.PostgresImage()
-	if err == nil {
-		err = tarball.WriteToFile(file, name.MustParseReference("postgres:bench"), img)
+	if err != nil {
+		return t, err
+	}
+	if err := tarball.WriteToFile(file, name.MustParseReference("postgres:bench"), img); err != nil {
+		return t, err
 	}
 
 	for _, args := range [][]string{
@@ -101,14 +104,11 @@ func startTrio(l *lab.Lab, binary string, start func(name string, args ...string
 		{"create", "site", "--image-file", file, "--global", "--ports", "80", "--", "guestbook"},
 		{"volumes", "set", "db", "--copies=2", "--failover=auto"},
 	} {
-		if err == nil {
-			err = first.Run(binary, args...)
+		if err := first.Run(binary, args...); err != nil {
+			return t, err
 		}
 	}
 
-	if err != nil {
-		return t, err
-	}
 	t.client, err = first.Client()
 	return t, err
 }

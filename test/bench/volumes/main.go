@@ -60,17 +60,16 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 
-	err := lab.Isolate()
-	if err == nil {
-		err = lab.Run("ip", "link", "set", "lo", "up") // for the relays of clients
+	if err := lab.Isolate(); err != nil {
+		log.Fatal("bench-volumes: ", err)
+	}
+	if err := lab.Run("ip", "link", "set", "lo", "up"); err != nil { // for the relays of clients
+		log.Fatal("bench-volumes: ", err)
 	}
 
 	var r result
-	if err == nil {
-		err = o.run(ctx, &r)
-		err = errors.Join(err, json.NewEncoder(os.Stdout).Encode(r))
-	}
-	if err != nil {
+	err := o.run(ctx, &r)
+	if err := errors.Join(err, json.NewEncoder(os.Stdout).Encode(r)); err != nil {
 		log.Fatal("bench-volumes: ", err)
 	}
 }

@@ -100,10 +100,11 @@ func main() {
 		}
 	case "head": // reads the first bytes
 		f, err := os.Open(args[1])
-		if err == nil {
-			_, err = io.ReadFull(f, make([]byte, 16))
-		}
 		if err != nil {
+			fmt.Println(err)
+			os.Exit(1)
+		}
+		if _, err := io.ReadFull(f, make([]byte, 16)); err != nil {
 			fmt.Println(err)
 			os.Exit(1)
 		}

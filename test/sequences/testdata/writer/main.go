@@ -164,19 +164,23 @@ func index() string {
 func open(name, path string) *store {
 	s := &store{Name: name, path: path}
 	syscall.Umask(0)
-	err := os.MkdirAll(filepath.Dir(path), 0o777)
-	if err == nil {
-		s.file, err = os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o666)
-	}
-	if err == nil {
-		err = syscall.Flock(int(s.file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
-	}
-
+	err := s.lock()
 	s.Contended = errors.Is(err, syscall.EWOULDBLOCK)
 	s.note(err)
 	s.read()
 	log.Printf("%s has %d records; second writer: %v", path, strings.Count(s.Records, "\n"), s.Contended)
 	return s
+}
+
+// lock opens the file, and takes its lock.
+func (s *store) lock() (err error) {
+	if err := os.MkdirAll(filepath.Dir(s.path), 0o777); err != nil {
+		return err
+	}
+	if s.file, err = os.OpenFile(s.path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o666); err != nil {
+		return err
+	}
+	return syscall.Flock(int(s.file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 }
 
 func (s *store) note(err error) {
