@@ -58,6 +58,19 @@ var errorKinds = []errorKind{
 	{ErrInternal, http.StatusInternalServerError, "internal"},
 }
 
+// errorCauses has the codes for ErrorDetail.Cause. They can't be rows of errorKinds, because clients take a code that they don't
+// know for an internal error.
+var errorCauses = []struct {
+	err  error
+	code string
+}{
+	{app.ErrChanged, "changed"},
+	{app.ErrOperationUnderWay, "operation_under_way"},
+	{app.ErrOutsideProject, "outside_project"},
+	{app.ErrDirectoryNotAllowed, "directory_not_allowed"},
+	{app.ErrRegistryDown, "registry_down"},
+}
+
 // errorKindOf returns the row for err.
 func errorKindOf(err error) errorKind {
 	for _, k := range errorKinds {
@@ -82,27 +95,58 @@ type ErrorDetail struct {
 	Code    string `json:"code"`    // for programs, such as not_found
 	Message string `json:"message"` // for people; with several problems, one per line
 
+	// Cause says more than Code, for some errors: changed, operation_under_way, outside_project, directory_not_allowed or
+	// registry_down. Later versions may have others.
+	Cause string `json:"cause,omitempty"`
+
+	Remedies []app.Remedy `json:"remedies,omitempty"` // commands that help, which Message names too
+	Problem  string       `json:"problem,omitempty"`  // Message without the remedies, if there are any
+
 	// NoLeader comes with the code unavailable if no brain can act for the cluster. The request had no effect, and can be sent again.
 	NoLeader bool `json:"no_leader,omitempty"`
 }
 
 // NewErrorBody returns the JSON form of err.
 func NewErrorBody(err error) ErrorBody {
-	return ErrorBody{ErrorDetail{Code: errorKindOf(err).code, Message: err.Error(), NoLeader: errors.Is(err, app.ErrNoLeader)}}
+	e := ErrorDetail{Code: errorKindOf(err).code, Message: err.Error(), NoLeader: errors.Is(err, app.ErrNoLeader)}
+	for _, c := range errorCauses {
+		if errors.Is(err, c.err) {
+			e.Cause = c.code
+			break
+		}
+	}
+	if problem, remedies := app.SplitRemedies(err); len(remedies) > 0 {
+		e.Problem = problem
+		e.Remedies = remedies
+	}
+	return ErrorBody{e}
 }
 
-// Err returns an error with the same message that matches the error of the
-// code.
+// Err returns an error with the same message and remedies that matches the errors of the code and the cause.
 func (e ErrorDetail) Err() error {
+	kinds := []error{e.kind()}
+	for _, c := range errorCauses {
+		if c.code == e.Cause {
+			kinds = append(kinds, c.err)
+		}
+	}
+
+	if len(e.Remedies) == 0 {
+		return &Error{Message: e.Message, Kinds: kinds}
+	}
+	return &app.RemedyError{Err: &Error{Message: e.Problem, Kinds: kinds}, Message: e.Message, Remedies: e.Remedies}
+}
+
+func (e ErrorDetail) kind() error {
 	if e.NoLeader {
-		return Errorf(app.ErrNoLeader, "%s", e.Message)
+		return app.ErrNoLeader
 	}
 	for _, k := range errorKinds {
 		if k.code == e.Code {
-			return Errorf(k.err, "%s", e.Message)
+			return k.err
 		}
 	}
-	return Errorf(ErrInternal, "%s", e.Message) // a code from a newer brain
+	return ErrInternal // a code from a newer brain
 }
 
 // An Error has a message for users and matches several errors.

@@ -6871,6 +6871,9 @@ components:
         advice:
           description: an explanation of `command`, or other steps to take.
           type: string
+        problem:
+          description: the `Problem.what`, if the alert is about background work.
+          type: string
         since:
           description: when the problem began; zero if unknown.
           type: string
@@ -9301,6 +9304,10 @@ components:
         refused:
           description: '`error` is a conflict with the project''s current state, such as existing data.'
           type: boolean
+        remedies:
+          description: commands that `error` names.
+          type: array
+          items: {$ref: '#/components/schemas/Remedy'}
     DeployRequest:
       description: A DeployRequest deploys files that are part of the request, and never removes apps.
       type: object
@@ -9656,6 +9663,16 @@ components:
         message:
           description: for people; with several problems, one per line.
           type: string
+        cause:
+          description: '`cause` says more than `code`, for some errors: changed, operation_under_way, outside_project, directory_not_allowed or registry_down. Later versions may have others.'
+          type: string
+        remedies:
+          description: commands that help, which `message` names too.
+          type: array
+          items: {$ref: '#/components/schemas/Remedy'}
+        problem:
+          description: '`message` without the remedies, if there are any.'
+          type: string
         no_leader:
           description: '`no_leader` comes with the code unavailable if no brain can act for the cluster. The request had no effect, and can be sent again.'
           type: boolean
@@ -9702,6 +9719,12 @@ components:
         count:
           description: the number of similar events merged into this event; 0 means 1.
           type: integer
+        subject:
+          description: '`subject` is the volume of an `volume.failed_over`, or the address of an `floating.moved`. Old events have none.'
+          type: string
+        former_cell:
+          description: the cell that `subject` has failed over from.
+          type: string
         fork_of:
           description: set by the journal to the parent, if the event has happened in a fork.
           type: string
@@ -9925,6 +9948,12 @@ components:
           description: when the current series of failures began.
           type: string
           format: date-time
+        needs_person:
+          description: what `held` says won't go away by itself.
+          type: boolean
+        unmatched:
+          description: the pattern, if `error` says that no tag matches it.
+          type: string
         skipped:
           description: '`skipped` names the highest version that the last check has left out, and says why. Empty if there is no such version.'
           type: string
@@ -10775,6 +10804,12 @@ components:
         pull:
           description: set while the image is being pulled.
           $ref: '#/components/schemas/PullProgress'
+        obstacle:
+          description: '`obstacle` is set by the brain if `reason` says why the instance, or its successor, fits on no cell.'
+          $ref: '#/components/schemas/Obstacle'
+        irreplaceable:
+          description: '`irreplaceable` is set by the brain for a stopped container of an old revision whose successor fits on no cell.'
+          type: boolean
         recent_failures:
           description: unlike `crashes`, only reset after an hour.
           $ref: '#/components/schemas/RecentFailures'
@@ -12125,6 +12160,20 @@ components:
           description: TCP and UDP; in order.
           type: array
           items: {type: integer}
+    Obstacle:
+      description: |-
+        An Obstacle says what keeps an instance off the cells that the scheduler has examined. It may be empty or unknown, like a Cause.
+
+        - `room`: the cells that would do are full.
+        - `platform`: no cell has a platform that the instance can run on.
+        - `host-access`: cells don't allow a path or their network.
+        - `privileged`: cells don't allow privileged apps.
+        - `label`: cells lack a required label.
+        - `zone`: cells are in other zones.
+        - `own-cell`: the cell that has the instance's data is gone, or a host path ties the instance to it.
+        - `other`: cells are ruled out for another reason, such as a drain or a missing device.
+      type: string
+      enum: [room, platform, host-access, privileged, label, zone, own-cell, other, ""]
     OpenRequests:
       description: OpenRequests are the open requests and connections of an instance. Each counts once.
       type: object
@@ -13283,6 +13332,21 @@ components:
           description: When it was created.
           type: string
           format: date-time
+    Remedy:
+      description: 'A Remedy is a command that helps with an error. ltc prints it, and the dashboard offers the page or the dialog that does the same. It gives no rights: whoever follows it sends an ordinary request.'
+      type: object
+      required: [command, effect]
+      properties:
+        command:
+          description: the arguments of ltc, without placeholders.
+          type: [array, "null"]
+          items: {type: string}
+        effect:
+          description: what the command does, such as "cancels it".
+          type: string
+        for_admins:
+          description: only an admin may run the command.
+          type: boolean
     Remembered:
       description: Remembered is what the releases of a set of apps have found out about its variables.
       type: object
@@ -15412,6 +15476,9 @@ components:
         reason:
           description: The reason, in words.
           type: string
+        obstacle:
+          description: empty if it only waits.
+          $ref: '#/components/schemas/Obstacle'
     UpdateForm:
       description: An UpdateForm has what the user typed to change an app.
       type: object

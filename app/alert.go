@@ -57,6 +57,8 @@ type Alert struct {
 	Command string `json:"command,omitempty"` // the ltc command to type
 	Advice  string `json:"advice,omitempty"`  // an explanation of Command, or other steps to take
 
+	Problem string `json:"problem,omitempty"` // the Problem.What, if the alert is about background work
+
 	Since   time.Time `json:"since,omitzero"`    // when the problem began; zero if unknown
 	EndedAt time.Time `json:"ended_at,omitzero"` // when the problem ended; zero while the alert is open
 

@@ -78,7 +78,7 @@ func (d Deploy) Ended() bool { return d.State != DeployQueued && d.State != Depl
 // can commit to the branch.
 func (d Deploy) Actor() string {
 	if d.Trigger == TriggerGit {
-		return "repository of " + d.Project
+		return ActorRepository.Named(d.Project)
 	}
 	return d.User
 }
@@ -109,6 +109,7 @@ type DeployPlan struct {
 	Warnings  []string         `json:"warnings,omitempty"`  // warnings and notes
 	Error     string           `json:"error,omitempty"`     // why the deploy would fail, with advice
 	Refused   bool             `json:"refused,omitempty"`   // Error is a conflict with the project's current state, such as existing data
+	Remedies  []Remedy         `json:"remedies,omitempty"`  // commands that Error names
 }
 
 // A DeployVariable is a variable that a Compose file uses.
@@ -171,10 +172,12 @@ func (p Project) CheckRepository(repository string, a App) error {
 		switch perm := uses[what]; {
 		case !slices.Contains(hostPermissions(), perm), slices.Contains(p.Repositories[repository], perm):
 		case repository == "":
-			return Forbidden("%s may not use %s, because its files were sent to the brain: deploy them with 'ltc apply'", a.Name, what)
+			refusal := Forbidden("%s may not use %s, because its files were sent to the brain: deploy them with 'ltc apply'", a.Name, what)
+			return perm.withCause(refusal, what)
 		default:
-			return Forbidden("%s may not use %s, because it comes from a repository: if you trust everybody who can commit to that, "+
+			refusal := Forbidden("%s may not use %s, because it comes from a repository: if you trust everybody who can commit to that, "+
 				"ask an admin to run 'ltc project allow %s %s --repository %s'", a.Name, what, p.Name, perm, repository)
+			return perm.withCause(refusal, what)
 		}
 	}
 
@@ -268,6 +271,8 @@ type Unplaceable struct {
 	Task   string `json:"task,omitempty"` // empty for an app's instance
 	Cause  Cause  `json:"cause"`          // CauseRoom, CausePlatform, CauseTurn, CausePeer, CauseHostPath, CauseVolume or CauseNetwork
 	Reason string `json:"reason"`
+
+	Obstacle Obstacle `json:"obstacle,omitempty"` // empty if it only waits
 }
 
 // A Change is a setting in which two apps differ. The texts never contain secrets.

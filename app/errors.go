@@ -23,6 +23,27 @@ var (
 	ErrNoLeader error = noLeaderError{}
 )
 
+// Causes of errors, for callers that need to know more than the errors above say. They get through the API; see WithCause.
+var (
+	ErrChanged             = fmt.Errorf("%w", ErrConflict)              // the caller has acted on a state that is no longer current
+	ErrOperationUnderWay   = errors.New("an operation is in the way")   // the request can succeed once that has ended
+	ErrOutsideProject      = errors.New("outside the caller's project") // no permission of the project would help
+	ErrDirectoryNotAllowed = errors.New("directory not allowed")        // it takes PermissionFolders
+	ErrRegistryDown        = errors.New("the registry is down or busy") // unlike a missing image, this may pass
+)
+
+// RegistryDownCode stands for ErrRegistryDown in the errors of pulls and builds on cells. BuildKit, containerd and the reasons of tasks
+// and rollouts only pass on text. Cells of other versions pass it on too, so it must not change.
+const RegistryDownCode = "[registry_down]"
+
+// WithCause returns an error with the message of err that also matches cause.
+func WithCause(err, cause error) error { return &causedError{err, cause} }
+
+type causedError struct{ err, cause error }
+
+func (e *causedError) Error() string   { return e.err.Error() }
+func (e *causedError) Unwrap() []error { return []error{e.err, e.cause} }
+
 type noLeaderError struct{}
 
 func (noLeaderError) Error() string { return "the cluster has no leader" }

@@ -26,6 +26,10 @@ type Event struct {
 	Message  string    `json:"message"`            // a sentence in plain English, without secrets
 	Count    int       `json:"count,omitempty"`    // the number of similar events merged into this event; 0 means 1
 
+	// Subject is the volume of an EventVolumeFailedOver, or the address of an EventFloatingMoved. Old events have none.
+	Subject    string `json:"subject,omitempty"`
+	FormerCell string `json:"former_cell,omitempty"` // the cell that Subject has failed over from
+
 	ForkOf string `json:"fork_of,omitempty"` // set by the journal to the parent, if the event has happened in a fork
 
 	// Actions lists the changes to a Compose service's container in order, in Docker's terms; see ContainerActions.
@@ -38,12 +42,17 @@ func (e Event) Project() string {
 	if name := cmp.Or(e.App, e.Task); name != "" {
 		return ProjectOf(name)
 	}
-	for _, prefix := range []string{"repository of ", "webhook of ", "build in ", "project "} {
-		if project, ok := strings.CutPrefix(e.Actor, prefix); ok {
-			return project
-		}
+	switch kind, subject := ParseActor(e.Actor); kind {
+	case ActorRepository, ActorWebhook, ActorBuild, ActorProject:
+		return subject
 	}
 	return ""
+}
+
+// IsByUser reports whether a user has caused e, perhaps with a token.
+func (e Event) IsByUser() bool {
+	kind, name := ParseActor(e.Actor)
+	return kind == "" && name != ""
 }
 
 // NoIndex is the Index of an Event that doesn't concern a single instance.

@@ -62,6 +62,9 @@ type FollowStatus struct {
 	Error     string       `json:"error,omitempty"`     // why the last check or update failed; empty after a success
 	FailingAt time.Time    `json:"failing_at,omitzero"` // when the current series of failures began
 
+	NeedsPerson bool   `json:"needs_person,omitempty"` // what Held says won't go away by itself
+	Unmatched   string `json:"unmatched,omitempty"`    // the pattern, if Error says that no tag matches it
+
 	// Skipped names the highest version that the last check has left out, and says why. Empty if there is no such version.
 	Skipped string `json:"skipped,omitempty"`
 
@@ -235,6 +238,7 @@ func (s FollowStatus) AfterChange(before, after *App, rollback bool, now time.Ti
 
 	s.Available = ImageVersion{}
 	s.Held = ""
+	s.NeedsPerson = false
 	s.Rejected = slices.DeleteFunc(slices.Clone(s.Rejected), func(v ImageVersion) bool { return v.Digest == after.Digest })
 	if rollback && before.HasTag() && before.Digest != after.Digest {
 		s.Rejected = append(s.Rejected[max(0, len(s.Rejected)-maxRejected+1):], ImageVersion{before.Image, before.Digest, now})
@@ -247,7 +251,7 @@ func (s FollowStatus) AfterChange(before, after *App, rollback bool, now time.Ti
 func (a *App) NewVersion() (message, command string, ok bool) {
 	v := a.Following.Available
 	f := a.Follows()
-	if v.Digest == "" || !f.IsOn() || (a.Following.Held != "" && !strings.HasPrefix(a.Following.Held, HeldForPerson)) {
+	if v.Digest == "" || !f.IsOn() || (a.Following.Held != "" && !a.Following.NeedsPerson) {
 		return "", "", false
 	}
 
@@ -268,9 +272,6 @@ func (a *App) NewVersion() (message, command string, ok bool) {
 	}
 	return message, command, true
 }
-
-// HeldForPerson begins a FollowStatus.Held that won't go away by itself.
-const HeldForPerson = "it isn't deployed automatically, because "
 
 // FollowFailure returns why a isn't kept up to date, if that has been failing for a while.
 func (a *App) FollowFailure(now time.Time) (p Problem, failing bool) {

@@ -126,12 +126,17 @@ func (s *Spec) UsesHost() bool {
 // UnmetHostResource returns the first thing that the containers use of the host and r doesn't
 // have, such as "the device nvidia.com/gpu=0", or "".
 func (s *Spec) UnmetHostResource(r HostResources) string {
+	_, lack := s.hostObstacle(r)
+	return lack
+}
+
+func (s *Spec) hostObstacle(r HostResources) (_ Obstacle, lack string) {
 	if s.HostNetwork && !r.Network {
-		return "permission to use the host's network"
+		return ObstacleHostAccess, "permission to use the host's network"
 	}
 	for _, v := range s.Volumes {
 		if v.IsHostPath() && !v.IsGranted() && r.AllowedPath(v.Source, !v.ReadOnly) == "" {
-			return "permission to use " + v.Source
+			return ObstacleHostAccess, "permission to use " + v.Source
 		}
 	}
 
@@ -140,17 +145,17 @@ func (s *Spec) UnmetHostResource(r HostResources) string {
 		switch gpus := len(r.GPUs()); {
 		case err != nil || d.IsHarmless():
 		case d.Path != "" && r.AllowedPath(d.Path, strings.Contains(d.Access, "w")) == "":
-			return "permission to use " + d.Path
+			return ObstacleHostAccess, "permission to use " + d.Path
 		case d.Name != "" && !slices.Contains(r.Devices, d.Name):
-			return "the device " + d.Name
+			return ObstacleOther, "the device " + d.Name
 		case d.GPUs != 0 && gpus == 0:
-			return "a GPU"
+			return ObstacleOther, "a GPU"
 		case d.GPUs > gpus:
-			return strconv.Itoa(d.GPUs) + " GPUs"
+			return ObstacleOther, strconv.Itoa(d.GPUs) + " GPUs"
 		}
 	}
 
-	return ""
+	return "", ""
 }
 
 func (p *problems) devices(devices []string) {

@@ -80,6 +80,21 @@ const (
 	CauseNetwork  Cause = "network"   // waiting for the instance that owns the shared network; also set by the cell
 )
 
+// An Obstacle says what keeps an instance off the cells that the scheduler has examined. It may be empty or unknown, like a Cause.
+type Obstacle string
+
+// Obstacles.
+const (
+	ObstacleRoom       Obstacle = "room"        // the cells that would do are full
+	ObstaclePlatform   Obstacle = "platform"    // no cell has a platform that the instance can run on
+	ObstacleHostAccess Obstacle = "host-access" // cells don't allow a path or their network
+	ObstaclePrivileged Obstacle = "privileged"  // cells don't allow privileged apps
+	ObstacleLabel      Obstacle = "label"       // cells lack a required label
+	ObstacleZone       Obstacle = "zone"        // cells are in other zones
+	ObstacleOwnCell    Obstacle = "own-cell"    // the cell that has the instance's data is gone, or a host path ties the instance to it
+	ObstacleOther      Obstacle = "other"       // cells are ruled out for another reason, such as a drain or a missing device
+)
+
 // A Placement is the scheduler's decision to run an instance on a cell.
 type Placement struct {
 	ID       string    `json:"id,omitempty"` // globally unique; a new decision gets a new ID
@@ -157,6 +172,12 @@ type Instance struct {
 	Cause   Cause         `json:"cause,omitempty"`   // classifies Reason
 	RetryAt time.Time     `json:"retry_at,omitzero"` // when a Crashed instance restarts
 	Pull    *PullProgress `json:"pull,omitempty"`    // set while the image is being pulled
+
+	// Obstacle is set by the brain if Reason says why the instance, or its successor, fits on no cell.
+	Obstacle Obstacle `json:"obstacle,omitempty"`
+
+	// Irreplaceable is set by the brain for a stopped container of an old revision whose successor fits on no cell.
+	Irreplaceable bool `json:"irreplaceable,omitempty"`
 
 	RecentFailures RecentFailures `json:"recent_failures,omitzero"` // unlike Crashes, only reset after an hour
 	MemoryGrowth   MemoryGrowth   `json:"memory_growth,omitzero"`   // set if the instance has made its cell run out of memory

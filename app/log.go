@@ -103,3 +103,11 @@ type LogQuery struct {
 	Apps     func(name string) bool // selects apps and tasks; must not block
 	Position uint64                 // lines up to this ID are history; later lines are new
 }
+
+// Beginnings of a cell's lines about checks, which are translated for cf. Stored lines and cells of other versions have them too, so they
+// must not change.
+const (
+	LineHealthy = "the instance is healthy"
+	LineReady   = "the instance is ready"
+	LineUnready = "the instance is no longer ready and gets no traffic"
+)

@@ -268,5 +268,14 @@ func (p Project) Check(perm Permission, what string) error {
 	if slices.Contains(p.Allowed, perm) {
 		return nil
 	}
-	return Forbidden("the project %s may not use %s: ask an admin to run 'ltc project allow %s %s'", p.Name, what, p.Name, perm)
+	refusal := perm.withCause(Forbidden("the project %s may not use %s", p.Name, what), what)
+	return WithRemedies(refusal, NewAdminRemedy("allows it", "project", "allow", p.Name, string(perm)))
+}
+
+// withCause marks the refusal of a resource that takes perm as an ErrDirectoryNotAllowed, if the resource is a directory of a cell.
+func (perm Permission) withCause(refusal error, resource string) error {
+	if perm != PermissionFolders || strings.HasPrefix(resource, nfsScheme) {
+		return refusal
+	}
+	return WithCause(refusal, ErrDirectoryNotAllowed)
 }

@@ -36,34 +36,36 @@ func (r PlacementRules) Matches(c Cell) bool { return r.UnmetConstraint(c) == ""
 // UnmetConstraint returns the first constraint that c doesn't satisfy, such as "label gpu=true" or "zone z1 or z2", or
 // "" if c satisfies all constraints.
 func (r PlacementRules) UnmetConstraint(c Cell) string {
+	_, lack := r.obstacleOn(c)
+	return lack
+}
+
+func (r PlacementRules) obstacleOn(c Cell) (_ Obstacle, lack string) {
 	if r.Cell != "" && r.Cell != c.ID {
-		return "the name " + r.Cell
+		return ObstacleOther, "the name " + r.Cell
 	}
 	for _, k := range slices.Sorted(maps.Keys(r.Require)) {
 		if v := r.Require[k]; !hasLabel(c, k, v) {
-			return "label " + k + "=" + v
+			return ObstacleLabel, "label " + k + "=" + v
 		}
 	}
 
 	if len(r.Zones) == 0 {
-		return ""
+		return "", ""
 	}
 
 	want := ""
 	for i, z := range r.Zones {
 		if z == c.Zone {
-			return ""
+			return "", ""
 		}
 		if i > 0 {
 			want += " or "
 		}
 		want += z
 	}
-	return UnmetZone + want
+	return ObstacleZone, "zone " + want
 }
-
-// UnmetZone is the prefix of the constraint that UnmetConstraint returns for a cell outside the allowed zones.
-const UnmetZone = "zone "
 
 // UnmetPrivileged is the result of App.UnmetConstraint for a cell that doesn't allow privileged apps.
 const UnmetPrivileged = "leave for privileged apps"
@@ -71,16 +73,22 @@ const UnmetPrivileged = "leave for privileged apps"
 // UnmetConstraint returns the first constraint of a that c doesn't satisfy,
 // apart from capacity, or "".
 func (a *App) UnmetConstraint(c Cell) string {
+	_, lack := a.ObstacleOn(c)
+	return lack
+}
+
+// ObstacleOn is UnmetConstraint with the kind of the constraint.
+func (a *App) ObstacleOn(c Cell) (_ Obstacle, lack string) {
 	if !a.RunsOn(c.Platform) {
-		return UnmetPlatform + cmp.Or(a.PlacementRules.Platform, a.PlatformKey())
+		return ObstaclePlatform, UnmetPlatform + cmp.Or(a.PlacementRules.Platform, a.PlatformKey())
 	}
 	if a.NeedsPrivilegedCell() && !c.AllowsPrivileged {
-		return UnmetPrivileged
+		return ObstaclePrivileged, UnmetPrivileged
 	}
-	if lack := a.UnmetHostResource(c.HostResources); lack != "" {
-		return lack
+	if obstacle, lack := a.hostObstacle(c.HostResources); lack != "" {
+		return obstacle, lack
 	}
-	return a.PlacementRules.UnmetConstraint(c)
+	return a.PlacementRules.obstacleOn(c)
 }
 
 // OnlyOnePerCell reports whether a cell can run only one instance of a, except during a replacement.

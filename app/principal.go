@@ -72,7 +72,7 @@ func System() Principal {
 // ProjectPrincipal returns the principal for work that belongs to a project, with the rights common to all editors of
 // that project.
 func ProjectPrincipal(project string) Principal {
-	return Principal{Name: "project " + project, Role: RoleEditor, Projects: []string{project}}
+	return Principal{Name: ActorProject.Named(project), Role: RoleEditor, Projects: []string{project}}
 }
 
 // ForDeploy returns the principal that carries out d on behalf of who: an editor of d's project alone. A commit on a
@@ -255,8 +255,9 @@ func (who Principal) ImageRefusal(image, project string) error {
 			"user can't use: let the branch build it, or have an editor of %s push it as %s%[3]s/NAME",
 			who.Name, image, f.Parent, ClusterImagePrefix)
 	}
-	return Forbidden("%s can't use the image %.200s: of the cluster's images, only those named %s%s/NAME belong to the project",
+	refusal := Forbidden("%s can't use the image %.200s: of the cluster's images, only those named %s%s/NAME belong to the project",
 		who.Name, image, ClusterImagePrefix, project)
+	return WithCause(refusal, ErrOutsideProject)
 }
 
 // CheckSession returns an ErrForbidden if who may not run code in the container of a task, either in a session or as
@@ -277,7 +278,8 @@ func (who Principal) CheckSession(t Task) error {
 // NotFound returns the ErrNotFound for an app, task or schedule that who can't see. The error doesn't reveal whether
 // the name exists.
 func (who Principal) NotFound(name string) error {
-	return fmt.Errorf("%.200q %w: %s only has access to %s", name, ErrNotFound, who.Name, who.ProjectsText())
+	err := fmt.Errorf("%.200q %w: %s only has access to %s", name, ErrNotFound, who.Name, who.ProjectsText())
+	return WithCause(err, ErrOutsideProject)
 }
 
 // ProjectsText names the projects that who is limited to, for messages.
@@ -299,7 +301,7 @@ func (who Principal) ProjectsText() string {
 func (who Principal) Actor() string {
 	switch {
 	case who.Role == RoleCell:
-		return "cell " + who.Name
+		return ActorCell.Named(who.Name)
 	case who.Deploy != nil:
 		return who.Deploy.Actor()
 	}

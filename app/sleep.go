@@ -107,6 +107,17 @@ type SleepStatus struct {
 	AwakeBytes int64 `json:"awake_bytes,omitempty"` // the largest Instance.MemoryBytes measured when falling asleep
 }
 
+// Parts of SleepStatus.UsedBy. Cells of other versions report them too, so they must not change.
+const (
+	UseThroughRouter = "a request or connection through a router"
+	UseStillOpen     = " that is still open" // may follow any connection
+)
+
+// WasUsedThroughRouter reports whether the instance's last use came through a router.
+func (s SleepStatus) WasUsedThroughRouter() bool {
+	return s.UsedBy == UseThroughRouter || s.UsedBy == UseThroughRouter+UseStillOpen
+}
+
 // StopsWhenIdle reports whether the instance may be stopped for sleep, in which case the cell answers no connection
 // until the instance has restarted. The result is the same whether the instance is asleep or awake.
 func (in *Instance) StopsWhenIdle() bool { return in.Sleep != nil && in.Sleep.Stop }

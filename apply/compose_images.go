@@ -103,9 +103,8 @@ func withContexts(specs []manifest.Spec, project string) []manifest.Spec {
 
 // checkBuilds refuses build sections that aren't supported, and names the files outside of the project that builds take along.
 func (e *Engine) checkBuilds(p ComposeProject, specs []manifest.Spec) error {
-	refused := slices.DeleteFunc(slices.Clone(p.Files.Unsupported), func(text string) bool { return !strings.Contains(text, ": build") })
-	if len(refused) > 0 {
-		return &Failure{Kind: BadInput, Err: errors.New("some parts are not supported"), Details: refused, Hint: "remove them from the file"}
+	if refused := p.Files.UnsupportedInBuilds; len(refused) > 0 {
+		return &Failure{Kind: BadInput, Err: ErrUnsupported, Details: refused, Hint: "remove them from the file"}
 	}
 
 	local := slices.Clone(p.Files.LocalFiles)

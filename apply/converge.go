@@ -341,7 +341,7 @@ func (c *convergence) sendService(ctx context.Context, s *service) (err error) {
 		c.output.Lock()
 		shown := *s.Step // the foreground of 'up' turns the implied restart policy off and on, which is no change of the files
 		shown.Changes = slices.DeleteFunc(slices.Clone(s.Changes), func(change app.Change) bool {
-			return !c.applying && s.impliedRestart && change.What == "Restart"
+			return !c.applying && s.impliedRestart && change.What == appdiff.LabelRestart
 		})
 		c.Progress.StepBegins(shown)
 		c.output.Unlock()

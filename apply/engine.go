@@ -15,6 +15,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"lattice/api/client"
@@ -41,6 +42,9 @@ type Engine struct {
 	NoWait  bool          // Run and Remove don't wait for apps, only for tasks
 	Program string        // the command that hints name; empty: ltc
 	Brief   bool          // don't announce container operations that only take a moment
+
+	// Unattended means that no user can press Ctrl-C, so an interrupted wait doesn't say what goes on.
+	Unattended bool
 }
 
 // DefaultTimeout is long, because a rollout replaces only a few instances at a time.
@@ -103,6 +107,27 @@ type Failure struct {
 	Details []string // lines that explain the failure
 	Hint    string   // advice for the user; may be empty
 	Causes  []error  // the individual errors if several apps have failed; Err then gives their number
+
+	// Outlook says what Lattice goes on doing, and follows Details. HintIsFleeting means that Hint looks at the app's current state.
+	// Both are left out if the release is undone.
+	Outlook        string
+	HintIsFleeting bool
+}
+
+// Lines returns what is printed below the error: Details, and then any Outlook.
+func (f *Failure) Lines() []string {
+	if f.Outlook == "" {
+		return f.Details
+	}
+	return append(slices.Clone(f.Details), f.Outlook)
+}
+
+// adviseLookingAt sets a hint that says where to learn more about an app, unless f has one.
+func (f *Failure) adviseLookingAt(program, name string) {
+	if f.Hint == "" {
+		f.Hint = fmt.Sprintf("'%[1]s explain %[2]s' and '%[1]s logs %[2]s' show details", program, name)
+		f.HintIsFleeting = true
+	}
 }
 
 func (f *Failure) Error() string { return f.Err.Error() }

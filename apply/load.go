@@ -153,13 +153,16 @@ func loadFiles(ctx context.Context, src Source) (*Files, error) {
 	return d, d.finish()
 }
 
+// ErrUnsupported is returned if Compose files ask for something that Lattice lacks.
+var ErrUnsupported = errors.New("some parts are not supported")
+
 // finish completes and checks d after the last file.
 func (d *Files) finish() error {
 	d.set = cmp.Or(d.source.Set, d.set)
 	if len(d.unsupported) > 0 && !d.source.SkipUnsupported {
 		return &Failure{
 			Kind:    BadInput,
-			Err:     errors.New("some parts are not supported"),
+			Err:     ErrUnsupported,
 			Details: d.unsupported,
 			Hint:    "remove them from the file, or ignore them with --skip-unsupported",
 		}

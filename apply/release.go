@@ -231,14 +231,10 @@ func Relay(p Progress, text string) {
 	}
 }
 
-// isPromise reports whether a detail of a Failure says that Lattice goes on, which is untrue once the release is undone.
-func isPromise(detail string) bool {
-	return strings.Contains(detail, " continues") || strings.Contains(detail, "keeps trying")
-}
-
+// dropPromises removes the outlooks from the error of a release that is undone.
 func dropPromises(err error) {
 	if f, ok := errors.AsType[*Failure](err); ok {
-		f.Details = slices.DeleteFunc(f.Details, isPromise)
+		f.Outlook = ""
 		for _, cause := range f.Causes {
 			dropPromises(cause)
 		}
@@ -253,11 +249,9 @@ func FailureText(err error) string {
 			lines = append(lines, FailureText(cause))
 		}
 		for _, detail := range f.Details {
-			if !isPromise(detail) {
-				lines = append(lines, "  "+detail)
-			}
+			lines = append(lines, "  "+detail)
 		}
-		if f.Hint != "" && !strings.Contains(f.Hint, "'ltc explain ") { // the app is no longer in that state
+		if f.Hint != "" && !f.HintIsFleeting {
 			lines = append(lines, f.Hint)
 		}
 	}

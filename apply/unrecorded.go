@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"lattice/app"
+	"lattice/app/appdiff"
 	"lattice/app/merge"
 )
 
@@ -35,11 +36,11 @@ func (s Step) upgradeWarnings(known app.App) (warnings []string) {
 
 	var kept, flags []string
 	for _, c := range s.ByHand {
-		if name, isVariable := strings.CutPrefix(c.What, "Env "); isVariable {
+		if name, isVariable := appdiff.VariableOf(c); isVariable {
 			kept = append(kept, c.What)
 			flags = append(flags, "--unset-env "+name)
 		}
-		if c.What == "Memory" {
+		if c.What == appdiff.LabelMemory {
 			kept = append(kept, c.What)
 			flags = append(flags, fmt.Sprintf("--memory-mb %d", s.Want.LastDeclared().MemoryMB))
 		}

@@ -242,7 +242,7 @@ func (w *waiter) tailLogs(ctx context.Context, out chan<- app.LogLine, warn func
 func (w *waiter) watchError(ctx context.Context, s app.Status, err error) error {
 	switch {
 	case ctx.Err() != nil:
-		if !w.quiet {
+		if !w.quiet && !w.Unattended {
 			w.Progress.Info("\n%s", w.condition.interruptedText(w.program(), w.app))
 		}
 		return ctx.Err()

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"lattice/app"
@@ -153,31 +152,22 @@ func hookError(s app.Status) error {
 }
 
 // whatIsMissing names the resource that unplaceable instances are waiting for, as a phrase to follow "no".
-func whatIsMissing(reasons []string) string {
-	if slices.ContainsFunc(reasons, isAboutPlatform) || slices.ContainsFunc(reasons, isAboutOneCell) {
+func whatIsMissing(obstacles []app.Obstacle) string {
+	if slices.Contains(obstacles, app.ObstaclePlatform) || slices.Contains(obstacles, app.ObstacleOwnCell) {
 		return "suitable cell"
 	}
 	return "room"
 }
 
-// isAboutPlatform reports whether nothing but their platform keeps an instance off the cells.
-func isAboutPlatform(reason string) bool {
-	return strings.Contains(reason, " linux/") && !strings.Contains(reason, "needs ")
-}
-
-// isAboutOneCell reports whether an instance is waiting for a particular cell: the cell with the host path, or a
-// missing cell with the volume. Such a reason already includes advice.
-func isAboutOneCell(reason string) bool {
-	return strings.Contains(reason, "its data in /") || strings.Contains(reason, ", which is gone")
-}
-
 // placementError returns an error if instances could not be placed for a while.
 func (c *readyCondition) placementError(s app.Status, now time.Time) error {
 	var reasons []string
+	var obstacles []app.Obstacle
 	n := 0
 	for _, in := range s.Instances {
 		if in.IsDesired(s.App) && in.Unplaceable() {
 			n++
+			obstacles = append(obstacles, in.Obstacle)
 			if !slices.Contains(reasons, in.Reason) {
 				reasons = append(reasons, in.Reason)
 			}
@@ -196,26 +186,26 @@ func (c *readyCondition) placementError(s app.Status, now time.Time) error {
 
 	return &Failure{
 		Kind:    NoRoom,
-		Err:     fmt.Errorf("no %s for %d of %d instances of %s", whatIsMissing(reasons), n, s.App.DesiredInstances(), s.App.Name),
+		Err:     fmt.Errorf("no %s for %d of %d instances of %s", whatIsMissing(obstacles), n, s.App.DesiredInstances(), s.App.Name),
 		Details: reasons,
-		Hint:    placementHint(reasons),
+		Hint:    placementHint(obstacles),
 	}
 }
 
 // placementHint says what to do if instances fit nowhere.
-func placementHint(reasons []string) string {
-	switch all := strings.Join(reasons, "\n"); {
-	case slices.ContainsFunc(reasons, isAboutOneCell):
+func placementHint(obstacles []app.Obstacle) string {
+	has := func(obstacle app.Obstacle) bool { return slices.Contains(obstacles, obstacle) }
+	switch {
+	case has(app.ObstacleOwnCell): // the reason has more advice
 		return "it starts by itself when that cell can run it"
-	case slices.ContainsFunc(reasons, isAboutPlatform):
+	case has(app.ObstaclePlatform):
 		return "use an image and a --platform that match a cell, or add a cell of that platform"
-	case strings.Contains(all, "permission to use"):
+	case has(app.ObstacleHostAccess):
 		return "start a cell with --allow-path or --allow-host-network, see docs/guides/host-access.md"
-	case slices.ContainsFunc(reasons, func(r string) bool { return strings.Count(r, "; ") > 1 }):
-		// "needs; shortage; cells that are ruled out": some cell would do if it had room
-	case strings.Contains(all, "allow privileged apps"):
+	case has(app.ObstacleRoom): // some cell would do if it had room
+	case has(app.ObstaclePrivileged):
 		return "start a cell with --allow-privileged, which capabilities such as NET_ADMIN need, too, see docs/concepts/security.md"
-	case strings.Contains(all, " label "), strings.Contains(all, "not in "+app.UnmetZone):
+	case has(app.ObstacleLabel), has(app.ObstacleZone):
 		return "change --require or --zone, or add a cell that matches"
 	}
 
@@ -241,11 +231,12 @@ func (c *readyCondition) crashedInstance(s app.Status) (app.Instance, func(app.L
 }
 
 func (c *readyCondition) addAdvice(f *Failure, program, name string) {
-	next := fmt.Sprintf("Lattice keeps trying to start %s.", name)
+	f.Outlook = fmt.Sprintf("Lattice keeps trying to start %s.", name)
 	if c.newApp {
-		next += " You can also correct the command and run it again."
+		f.Outlook += " You can also correct the command and run it again."
 	}
-	f.Details = append(f.Details, next)
+
+	f.HintIsFleeting = true
 	if f.Hint == "" {
 		f.Hint = fmt.Sprintf("'%[1]s explain %[2]s' and '%[1]s logs %[2]s' show details", program, name)
 	} else {
@@ -297,14 +288,14 @@ func CheckRoom(r app.DryRun) error {
 		return nil
 	}
 
-	var reasons []string
+	var obstacles []app.Obstacle
 	for _, u := range r.Unplaceable {
-		reasons = append(reasons, u.Reason)
+		obstacles = append(obstacles, u.Obstacle)
 	}
 
 	return &Failure{
 		Kind: NoRoom,
-		Err:  fmt.Errorf("no %s for %d of %d instances of %s", whatIsMissing(reasons), len(r.Unplaceable), r.App.DesiredInstances(), r.App.Name),
-		Hint: placementHint(reasons) + "; nothing was changed",
+		Err:  fmt.Errorf("no %s for %d of %d instances of %s", whatIsMissing(obstacles), len(obstacles), r.App.DesiredInstances(), r.App.Name),
+		Hint: placementHint(obstacles) + "; nothing was changed",
 	}
 }

@@ -135,16 +135,16 @@ func TestTimeoutErrorListsFirstInstances(t *testing.T) {
 }
 
 func TestPlacementHint(t *testing.T) {
-	for reason, want := range map[string]string{
-		"needs a cell; 1 cell lacks permission to use the host's network":     "--allow-host-network",
-		"needs a cell; 2 cells do not allow privileged apps":                  "--allow-privileged",
-		"its image only runs on linux/arm64; 1 cell is linux/amd64":           "--platform",
-		"needs 128 MiB memory; 1 cell lacks label a=b":                        "--require",
-		"needs 128 MiB memory; 1 cell is not in zone a":                       "--zone",
-		"needs 2 MiB memory; a has 1 MiB memory free; 1 cell lacks label a=b": "less memory",
+	for obstacle, want := range map[app.Obstacle]string{
+		app.ObstacleHostAccess: "--allow-host-network",
+		app.ObstaclePrivileged: "--allow-privileged",
+		app.ObstaclePlatform:   "--platform",
+		app.ObstacleLabel:      "--require",
+		app.ObstacleZone:       "--zone",
+		app.ObstacleRoom:       "less memory",
 	} {
-		if got := placementHint([]string{reason}); !strings.Contains(got, want) {
-			t.Errorf("%s: got %q, want %q in it", reason, got, want)
+		if got := placementHint([]app.Obstacle{obstacle}); !strings.Contains(got, want) {
+			t.Errorf("%s: got %q, want %q in it", obstacle, got, want)
 		}
 	}
 }

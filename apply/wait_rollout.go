@@ -1,7 +1,6 @@
 package apply
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -120,12 +119,14 @@ func (c *rolledOutCondition) rolloutError(s app.Status) *Failure {
 // instances fit on no cell.
 func (c *rolledOutCondition) stalled(s app.Status, now time.Time) error {
 	var reasons []string
+	var obstacles []app.Obstacle
 	for _, in := range s.Instances {
 		if s.App.Rollout.Ignores(in.Index) {
 			continue
 		}
 		if (in.WaitsForRoom() || lacksCell(in)) && !slices.Contains(reasons, in.Reason) {
 			reasons = append(reasons, in.Reason)
+			obstacles = append(obstacles, in.Obstacle)
 		}
 	}
 
@@ -141,8 +142,9 @@ func (c *rolledOutCondition) stalled(s app.Status, now time.Time) error {
 	return &Failure{
 		Kind: NoRoom,
 		Err: fmt.Errorf("no %s for revision %d of %s: %d of %s updated",
-			whatIsMissing(reasons), c.revision, s.App.Name, moved, human.Instances(s.App.PlacedInstances())),
-		Details: append(reasons, rolloutContinues),
+			whatIsMissing(obstacles), c.revision, s.App.Name, moved, human.Instances(s.App.PlacedInstances())),
+		Details: reasons,
+		Outlook: rolloutContinues,
 	}
 }
 
@@ -157,7 +159,8 @@ func (c *rolledOutCondition) timeoutError(s app.Status, timeout time.Duration, n
 		Kind: Failed,
 		Err: fmt.Errorf("%s did not change to revision %d within %v: %d of %s updated",
 			s.App.Name, c.revision, timeout, s.RunningRevision(c.revision), human.Instances(s.App.DesiredInstances())),
-		Details: append(pendingInstances(s, now), rolloutContinues),
+		Details: pendingInstances(s, now),
+		Outlook: rolloutContinues,
 	}
 }
 
@@ -177,10 +180,11 @@ func (c *rolledOutCondition) crashedInstance(s app.Status) (app.Instance, func(a
 func (c *rolledOutCondition) addAdvice(f *Failure, program, name string) {
 	if c.rollbackState != "" {
 		f.Details = append(f.Details, c.rollbackState)
-		f.Hint = cmp.Or(f.Hint, fmt.Sprintf("'%[1]s explain %[2]s' and '%[1]s logs %[2]s' show details", program, name))
+		f.adviseLookingAt(program, name)
 		return
 	}
 	f.Hint = fmt.Sprintf("'%[1]s explain %[2]s' shows what it is waiting for, '%[1]s rollback %[2]s' reverts the change", program, name)
+	f.HintIsFleeting = true
 }
 
 func (c *rolledOutCondition) interruptedText(program, name string) string {
@@ -223,7 +227,7 @@ func (c *stoppedCondition) timeoutError(s app.Status, timeout time.Duration, now
 }
 
 func (c *stoppedCondition) addAdvice(f *Failure, program, name string) {
-	f.Details = append(f.Details, "Lattice keeps stopping it.")
+	f.Outlook = "Lattice keeps stopping it."
 	f.Hint = fmt.Sprintf("'%s status %s' shows the progress", program, name)
 }
 

@@ -3,7 +3,6 @@ package apply
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"lattice/app"
@@ -39,19 +38,17 @@ func (c *serviceCondition) check(s app.Status, now time.Time) (done bool, err er
 
 // lacksCell reports whether no cell takes a new instance, or the successor of a stopped one.
 func lacksCell(in app.Instance) bool {
-	return in.Unplaceable() || strings.HasPrefix(in.Reason, "can't be replaced: ")
+	return in.Unplaceable() || in.Irreplaceable
 }
 
 // needsHelp reports whether an instance waits for something that doesn't end by itself, unlike a backup or a move of its volume.
 func needsHelp(in app.Instance) bool {
-	onlyCellIsUnfit := strings.Contains(in.Reason, " and nowhere else: ") || strings.Contains(in.Reason, "it can only run with ")
-	return onlyCellIsUnfit || in.Cause == app.CauseRoom || in.Cause == app.CausePlatform || in.Cause == app.CauseHostPath
+	cellsAreUnfit := in.Obstacle != "" && in.Obstacle != app.ObstacleOwnCell
+	return cellsAreUnfit || in.Cause == app.CauseRoom || in.Cause == app.CausePlatform || in.Cause == app.CauseHostPath
 }
 
 func (c *serviceCondition) addAdvice(f *Failure, program, name string) {
-	if f.Hint == "" {
-		f.Hint = fmt.Sprintf("'%[1]s explain %[2]s' and '%[1]s logs %[2]s' show details", program, name)
-	}
+	f.adviseLookingAt(program, name)
 }
 
 func (c *serviceCondition) timeoutError(s app.Status, timeout time.Duration, now time.Time) *Failure {

@@ -136,13 +136,13 @@ func (s logSource) containerOf(l app.LogLine) string {
 
 // healthLine returns the source type and the text of a cell's line about checks, in the words that scripts look for.
 func healthLine(text string) (kind, translated string) {
-	if rest, ok := strings.CutPrefix(text, "the instance is healthy"); ok {
+	if rest, ok := strings.CutPrefix(text, app.LineHealthy); ok {
 		return app.SourceCell, "Container became healthy" + rest
 	}
-	if rest, ok := strings.CutPrefix(text, "the instance is no longer ready and gets no traffic"); ok {
+	if rest, ok := strings.CutPrefix(text, app.LineUnready); ok {
 		return app.SourceHealth, "Container failed the readiness health check" + rest
 	}
-	if text == "the instance is ready" {
+	if text == app.LineReady {
 		return app.SourceHealth, "Container passed the readiness health check"
 	}
 	return app.SourceHealth, text

@@ -4,7 +4,6 @@ import (
 	"iter"
 	"slices"
 	"sort"
-	"strings"
 
 	"lattice/app"
 )
@@ -52,8 +51,7 @@ type share struct {
 
 func ownerOf(e *app.Event) owner {
 	project := e.Project()
-	isByUser := e.Actor != "" && !strings.Contains(e.Actor, " ")
-	if project == "" || isByUser {
+	if project == "" || e.IsByUser() {
 		return owner{user: app.UserOf(e.Actor)}
 	}
 	return owner{project: app.LimitGroup(project, e.ForkOf)}

@@ -25,7 +25,7 @@ func (r *Registry) changeAudited(w http.ResponseWriter, req *http.Request, who C
 func changeEvent(who Caller, req *http.Request, status int) app.Event {
 	e := app.RequestEvent(who.Actor(), req.Method, req.URL.EscapedPath())
 	if who.Build != nil { // not by its name, because each actor gets a share of the journal
-		e.Actor = "build in " + app.ProjectOf(who.Name)
+		e.Actor = app.ActorBuild.Named(app.ProjectOf(who.Name))
 		e.Message += " from " + who.Name
 	}
 	if status >= http.StatusBadRequest {

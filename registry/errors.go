@@ -9,7 +9,7 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -49,7 +49,7 @@ func newPullError(r ref, s source, err error) error {
 	if errors.As(err, &done) || errors.Is(err, context.Canceled) {
 		return err
 	}
-	return &pullError{r, describeError(r, s, err), err}
+	return &pullError{r, describeError(r, s, err), withCause(err)}
 }
 
 // joinPullErrors combines the errors of a mirror and of its registry, either of which may be
@@ -59,15 +59,39 @@ func joinPullErrors(r ref, mirror, origin error) error {
 	if !errors.As(mirror, &first) || !errors.As(origin, &then) {
 		return cmp.Or(origin, mirror)
 	}
-	return &pullError{r, first.message + "; and " + then.message, then.cause}
+
+	cause := then.cause
+	if errors.Is(first, app.ErrRegistryDown) { // the mirror may have the image
+		cause = app.WithCause(cause, app.ErrRegistryDown)
+	}
+	return &pullError{r, first.message + "; and " + then.message, cause}
 }
 
-var passingTrouble = regexp.MustCompile(`(registry|mirror) \S+ ` +
-	`(refuses connections|did not respond in time|closed the connection|has received too many requests|returned 5\d\d)`)
+// IsTemporary reports whether err says that a registry is down or busy, rather than that an image is missing or denied. The error may
+// have come through the API, or from a pull or a build on a cell.
+func IsTemporary(err error) bool {
+	return errors.Is(err, app.ErrRegistryDown) || strings.Contains(err.Error(), app.RegistryDownCode)
+}
 
-// MayPass reports whether the text of an error says that a registry is down or busy, rather than that an image is
-// missing or denied. Only the text gets from a cell to the brain, and through the API.
-func MayPass(text string) bool { return passingTrouble.MatchString(text) }
+// withCause returns the error of a request to a registry, as an app.ErrRegistryDown if it is one.
+func withCause(err error) error {
+	if isDown(err) {
+		return app.WithCause(err, app.ErrRegistryDown)
+	}
+	return err
+}
+
+func isDown(err error) bool {
+	if status, ok := errors.AsType[*transport.Error](err); ok {
+		return status.StatusCode == http.StatusTooManyRequests || status.StatusCode >= http.StatusInternalServerError
+	}
+	if timeout, ok := errors.AsType[net.Error](err); ok && timeout.Timeout() {
+		return true
+	}
+
+	kinds := []error{syscall.ECONNREFUSED, syscall.ECONNRESET, io.ErrUnexpectedEOF, context.DeadlineExceeded}
+	return errors.As(err, new(pausedError)) || slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
+}
 
 func describeError(r ref, s source, err error) string {
 	host := "registry " + r.host

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"syscall"
 	"testing"
@@ -107,4 +108,27 @@ func FuzzRef(f *testing.F) {
 			t.Errorf("%q is stored at %q, which is %+v", text, r.localRepo(), back)
 		}
 	})
+}
+
+func TestOnlyARegistryThatIsDownIsTemporary(t *testing.T) {
+	for cause, want := range map[error]bool{
+		syscall.ECONNREFUSED:              true,
+		io.ErrUnexpectedEOF:               true,
+		context.DeadlineExceeded:          true,
+		pausedError{}:                     true,
+		&transport.Error{StatusCode: 429}: true,
+		&transport.Error{StatusCode: 503}: true,
+		&transport.Error{StatusCode: 401}: false,
+		&net.DNSError{IsNotFound: true}:   false,
+		errNoTLS:                          false,
+	} {
+		err := newPullError(ref{host: "r.lan", repo: "web", tag: "1"}, source{}, cause)
+		response := httptest.NewRecorder()
+		writePullError(response, err)
+		fromCell := errors.New(response.Body.String()) // only the text gets back to the brain
+
+		if IsTemporary(err) != want || IsTemporary(fromCell) != want {
+			t.Errorf("%v: got %v, and %v through a cell; want %v", cause, IsTemporary(err), IsTemporary(fromCell), want)
+		}
+	}
 }

@@ -43,12 +43,15 @@ func (r *Registry) CurrentVersion(ctx context.Context, project, image string) (a
 	return v, err
 }
 
+// ErrNoTagMatches is returned if no tag matches the pattern that an app follows.
+var ErrNoTagMatches = app.Invalid("no tag matches the pattern")
+
 // TagsToFollow returns all tags of an image's repository. It fails like CurrentVersion, and if the pattern matches none of them.
 func (r *Registry) TagsToFollow(ctx context.Context, project, image, pattern string) (tags []string, err error) {
 	err = r.poll(ctx, project, image, func(ctx context.Context, x ref, p puller) (err error) {
 		tags, err = r.listTags(ctx, x, p)
 		if err == nil && imagetag.Newest(pattern, x.tag, tags) == "" {
-			return &pullError{x, "neither this tag nor a newer one in its registry matches " + pattern + "; check the pattern", app.ErrInvalid}
+			return &pullError{x, "neither this tag nor a newer one in its registry matches " + pattern + "; check the pattern", ErrNoTagMatches}
 		}
 		return err
 	})
@@ -70,8 +73,9 @@ func (r *Registry) poll(ctx context.Context, project, image string, ask func(con
 
 	p := newPuller(ctx, app.JoinName("follow", project), app.PullCredentials{})
 	if x.host == "" && !p.MayPull(x.repo, r.ImageOwners) {
-		return app.Forbidden("the image %s can't be followed: of the cluster's images, only those named %s%s/NAME belong to the project",
+		refusal := app.Forbidden("the image %s can't be followed: of the cluster's images, only those named %s%s/NAME belong to the project",
 			image, app.ClusterImagePrefix, project)
+		return app.WithCause(refusal, app.ErrOutsideProject)
 	}
 	return ask(ctx, x, p)
 }

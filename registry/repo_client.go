@@ -313,7 +313,7 @@ func testConnection(ctx context.Context, r app.Registry) error {
 	x := ref{host: r.Host}
 	err := pingRegistry(ctx, x, s)
 	if err != nil && !errors.Is(err, app.ErrInvalid) {
-		return &connectionError{describeError(x, s, err), err}
+		return &connectionError{describeError(x, s, err), withCause(err)}
 	}
 	return err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 
@@ -187,6 +188,9 @@ func writePullError(w http.ResponseWriter, err error) {
 	if errors.Is(err, app.ErrInvalid) || isNotFound(err) {
 		writeError(w, http.StatusNotFound, "NAME_UNKNOWN", err)
 		return
+	}
+	if errors.Is(err, app.ErrRegistryDown) {
+		err = fmt.Errorf("%w %s", err, app.RegistryDownCode)
 	}
 	writeError(w, http.StatusBadGateway, "UNKNOWN", err)
 }

@@ -28,7 +28,7 @@ func (s *Scheduler) prepareUpdate(ctx context.Context, a app.App, o app.RolloutO
 	return func(now app.App) (app.App, app.StoreChange, error) {
 		if a.Revision != now.Revision {
 			return now, app.StoreChange{}, fmt.Errorf("app %q is at revision %d and not at %d: it was %w",
-				a.Name, now.Revision, a.Revision, app.ErrConflict)
+				a.Name, now.Revision, a.Revision, app.ErrChanged)
 		}
 		if now.HasGrants() && !a.Compose { // it would go on with copies, or with no directories at all
 			return now, app.StoreChange{}, app.Invalid("%s mounts a part of its project's directory, which only a Compose service can: "+

@@ -94,6 +94,7 @@ func (s *Scheduler) prepareFollowed(seen app.App, spec app.Spec) func(app.App) (
 		a, c, err := s.newRevision(now, a, app.RolloutOptions{}, "follow")
 		a.Following.Updating = a.Revision
 		a.Following.Error = ""
+		a.Following.Unmatched = ""
 		a.Following.FailingAt = time.Time{}
 		return a, c, err
 	}
@@ -103,7 +104,7 @@ func (s *Scheduler) prepareFollowed(seen app.App, spec app.Spec) func(app.App) (
 func checkUnchanged(seen, now app.App) error {
 	if !now.CreatedAt.Equal(seen.CreatedAt) || now.Revision != seen.Revision || now.Follow != seen.Follow ||
 		now.DesiredInstances() != seen.DesiredInstances() || !reflect.DeepEqual(now.Following, seen.Following) {
-		return fmt.Errorf("app %q was %w", seen.Name, app.ErrConflict)
+		return fmt.Errorf("app %q was %w", seen.Name, app.ErrChanged)
 	}
 	return nil
 }

@@ -158,6 +158,7 @@ func (s *Scheduler) instancesIn(buffer []app.Instance, name string) []app.Instan
 		if r := s.unplaceable[instanceKey{p.App, p.Index}]; r.Reason != "" && in.Started() {
 			in.Reason = r.Reason
 			in.Cause = r.Cause
+			in.Obstacle = r.Obstacle
 			if r.Cause == app.CauseHostPath {
 				in.Reason = "stays where it is: " + r.Reason
 			} else if in.WaitsForRoom() {
@@ -183,6 +184,8 @@ func (s *Scheduler) explainUnreplaced(all []app.Instance, revision uint64) {
 		fitsNowhere := r.Reason != "" && r.Cause != app.CauseTurn && r.Cause != app.CausePeer
 		if fitsNowhere && in.State == app.Completed && in.Revision != revision {
 			all[i].Reason = "can't be replaced: " + r.Reason
+			all[i].Obstacle = r.Obstacle
+			all[i].Irreplaceable = true
 		}
 	}
 }
@@ -210,6 +213,7 @@ func (s *Scheduler) withUnclaimed(all []app.Instance, name string) []app.Instanc
 				State:    app.Unclaimed,
 				Reason:   r.Reason,
 				Cause:    r.Cause,
+				Obstacle: r.Obstacle,
 				Since:    cmp.Or(r.since, a.CreatedAt), // without a reason, it is placed within moments
 			})
 		}

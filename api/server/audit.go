@@ -34,7 +34,7 @@ func auditOf(c *gin.Context) *audit {
 func (s *server) serveAudited(c *gin.Context, r route) {
 	a := &audit{actor: app.ActorFromContext(c.Request.Context()), emitted: r.Audit == api.OwnEvent}
 	if r.Role == api.JoinTokens {
-		a.actor = "join token"
+		a.actor = string(app.ActorJoinToken)
 	}
 	c.Set(auditKey, a)
 

@@ -107,8 +107,9 @@ func (s *server) checkChange(c *gin.Context, before, after app.App) error {
 
 	for _, c := range app.ParseClients(after.Clients) {
 		if !who.HasProject(c.Project()) && !slices.Contains(app.ParseClients(before.Clients), c) {
-			return api.Errorf(api.ErrForbidden, "%s has no access to the project %s, and can't connect it to %s: ask an admin to do it",
+			refusal := app.Forbidden("%s has no access to the project %s, and can't connect it to %s: ask an admin to do it",
 				who.Name, c.Project(), after.Name)
+			return app.WithCause(refusal, app.ErrOutsideProject)
 		}
 	}
 

@@ -89,7 +89,7 @@ func (s *server) acceptWebhook(c *gin.Context) error {
 		return s.cfg.Repositories.Notify(c.Param("project"), c.Request.Header, body)
 	})
 	if err == nil {
-		auditOf(c).actor = "webhook of " + c.Param("project")
+		auditOf(c).actor = app.ActorWebhook.Named(c.Param("project"))
 	}
 	return err
 }

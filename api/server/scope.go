@@ -20,7 +20,8 @@ func (s *server) checkScope(c *gin.Context, op *api.Operation) error {
 		return nil
 	case api.WholeCluster:
 		if len(who.Projects) > 0 {
-			return app.Forbidden("%s only has access to %s, and this concerns all projects: ask an admin to do it", who.Name, who.ProjectsText())
+			refusal := app.Forbidden("%s only has access to %s, and this concerns all projects: ask an admin to do it", who.Name, who.ProjectsText())
+			return app.WithCause(refusal, app.ErrOutsideProject)
 		}
 		return nil
 	case api.ByName:

@@ -81,7 +81,7 @@ func Fields() []Field {
 		{
 			Name:   "MemoryMB",
 			Unit:   MiB,
-			Label:  "Memory",
+			Label:  LabelMemory,
 			Zero:   "no limit",
 			always: true,
 			Flag:   "memory-mb",
@@ -320,7 +320,7 @@ func Fields() []Field {
 
 		{
 			Name:  "Restart",
-			Label: "Restart",
+			Label: LabelRestart,
 			Zero:  "always",
 			Flag:  "restart",
 			Help:  "restart `POLICY` for instances that exit: always, on-failure, on-failure:N (at most N times in a row), or no",
@@ -386,7 +386,7 @@ func Fields() []Field {
 		},
 		{Name: "ProcessOf", Label: "Process of"},
 		{Name: "ApplySet", Label: "Set"},
-		{Name: "AppliedFrom", Label: "Applied from"},
+		{Name: "AppliedFrom", Label: LabelAppliedFrom},
 		{Name: "Declared"}, // not a setting; see ByHand
 		{Name: "DataPeers", Label: "Data peers", live: hidden},
 		{Name: "Origin", Label: "Compose service", text: func(a app.App) string { return a.Origin.String() }, unshown: "labels or depends_on"},

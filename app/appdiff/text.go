@@ -111,9 +111,20 @@ func instancesText(a app.App) string {
 	return strconv.Itoa(a.Instances)
 }
 
+// Values of app.Change.What that other packages look for.
+const (
+	LabelMemory      = "Memory"
+	LabelRestart     = "Restart"
+	LabelAppliedFrom = "Applied from"
+	labelVariable    = "Env " // followed by its name
+)
+
+// VariableOf returns the name of the environment variable that c changes, or false if it changes something else.
+func VariableOf(c app.Change) (name string, ok bool) { return strings.CutPrefix(c.What, labelVariable) }
+
 func envParts(a app.App) (all []part) {
 	for _, name := range slices.Sorted(maps.Keys(a.Env)) {
-		all = append(all, part{"Env " + name, a.Env[name], a.Env[name]})
+		all = append(all, part{labelVariable + name, a.Env[name], a.Env[name]})
 	}
 	return all
 }

@@ -186,7 +186,7 @@ func (c converter) restrictProcess(a *app.App) {
 		c.addUnsupported("cap_drop: a privileged service has all capabilities: remove one of the two")
 	}
 	if s.Build != nil && s.Build.Network == "none" {
-		c.addUnsupported("build.network none: write RUN --network=none into the Dockerfile")
+		c.addUnsupportedInBuild("build.network none: write RUN --network=none into the Dockerfile")
 	} else if s.Build != nil && s.Build.Network != "" && s.Build.Network != "default" {
 		c.addNote("build.network: build steps have the network and the limits of the build")
 	}

@@ -97,9 +97,9 @@ func (c converter) serviceContext(b *manifest.Build, name, service string, neede
 
 	switch {
 	case s.Build == nil:
-		c.addUnsupported("build.additional_contexts: there is no service %s with a build section", service)
+		c.addUnsupportedInBuild("build.additional_contexts: there is no service %s with a build section", service)
 	case slices.Contains(neededBy, service):
-		c.addUnsupported("build.additional_contexts: the image of %s needs itself", service)
+		c.addUnsupportedInBuild("build.additional_contexts: the image of %s needs itself", service)
 	default:
 		if c.out.builds[service] == nil { // once, however many need it
 			if c.out.builds == nil {
@@ -121,10 +121,11 @@ func (c converter) checkContext(context string) {
 		return
 	}
 	if scheme, _, isURL := strings.Cut(context, "://"); isURL {
-		c.addUnsupported("build: a context at %s:// must be a Git repository, whose name ends in .git; download or unpack anything else first",
+		c.addUnsupportedInBuild("build: a context at %s:// must be a Git repository, whose name ends in .git; "+
+			"download or unpack anything else first",
 			scheme)
 	} else if info, err := safefs.Inspect(context); err == nil && !info.IsDir() {
-		c.addUnsupported("build: %s is not a directory", context)
+		c.addUnsupportedInBuild("build: %s is not a directory", context)
 	}
 }
 

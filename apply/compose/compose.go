@@ -8,6 +8,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -65,16 +66,19 @@ type Project struct {
 	Unsupported []string
 	Notes       []string
 
+	UnsupportedInBuilds []string // the entries of Unsupported that are about build sections
+
 	Warnings []string // about variables without a value
 
 	// ExternalVolumes maps the shared volumes of Specs that are external or explicitly named, and so may belong to
 	// another project, to their names in Docker. Docker calls a project's volumes PROJECT_NAME.
 	ExternalVolumes map[string]string
 
-	notes, unsupported []message
-	builds             map[string]*manifest.Build // of the services that others use as contexts
-	model              *types.Project
-	reader             *safefs.Reader
+	notes, unsupported  []message
+	unsupportedInBuilds []message
+	builds              map[string]*manifest.Build // of the services that others use as contexts
+	model               *types.Project
+	reader              *safefs.Reader
 }
 
 // A message is about a service, or about the whole file if service is empty.
@@ -197,6 +201,8 @@ func load(ctx context.Context, vars *resolver, files []File, services []string, 
 	out.Notes = joinMessages(out.notes)
 	out.Unsupported = joinMessages(out.unsupported)
 	slices.Sort(out.Unsupported)
+	out.UnsupportedInBuilds = joinMessages(out.unsupportedInBuilds)
+	slices.Sort(out.UnsupportedInBuilds)
 	return out, envErr, nil
 }
 
@@ -226,12 +232,15 @@ func configDetails(r *resolver, files []File) (types.ConfigDetails, error) {
 	return details, nil
 }
 
+// ErrEnvFile is returned if the env_file of a service is missing or can't be used.
+var ErrEnvFile = errors.New("unusable env_file")
+
 // resolveEnvironments resolves the variables of all services, and returns the first error.
 func (r *resolver) resolveEnvironments(project *types.Project) (first error) {
 	for _, name := range project.ServiceNames() {
 		s := project.Services[name]
 		if err := r.resolveEnvironment(&s, project.Environment); err != nil && first == nil {
-			first = app.Invalid("service %s: env_file: %s", name, err)
+			first = app.WithCause(app.Invalid("service %s: env_file: %s", name, err), ErrEnvFile)
 		}
 		project.Services[name] = s
 	}
@@ -393,7 +402,11 @@ func (l *projectLoader) addNotes(out *Project, p *types.Project) {
 
 		switch note, refusal := judge(f); {
 		case refusal != "":
-			out.unsupported = append(out.unsupported, message{service, nameOf(f) + ": " + refusal})
+			m := message{service, nameOf(f) + ": " + refusal}
+			out.unsupported = append(out.unsupported, m)
+			if contains(".build", f.Path) {
+				out.unsupportedInBuilds = append(out.unsupportedInBuilds, m)
+			}
 		case note != "":
 			out.notes = append(out.notes, message{service, nameOf(f) + ": " + note})
 		}

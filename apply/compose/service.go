@@ -31,6 +31,12 @@ func (c converter) addUnsupported(format string, args ...any) {
 	c.out.unsupported = append(c.out.unsupported, message{c.service.Name, fmt.Sprintf(format, args...)})
 }
 
+// addUnsupportedInBuild is addUnsupported for a part of the build section.
+func (c converter) addUnsupportedInBuild(format string, args ...any) {
+	c.addUnsupported(format, args...)
+	c.out.unsupportedInBuilds = append(c.out.unsupportedInBuilds, message{c.service.Name, fmt.Sprintf(format, args...)})
+}
+
 func (c converter) spec() manifest.Spec {
 	s := c.service
 	a := app.App{

@@ -142,7 +142,7 @@ func (in *instance) identify(ip netip.Addr) (by, member string) {
 	case private.Contains(ip) && ip != machine:
 		return "a connection from a task or a starting app at " + ip.String(), ""
 	}
-	return "a request or connection through a router", ""
+	return app.UseThroughRouter, ""
 }
 
 // inspect is lifecycle.JobInspect.
@@ -189,7 +189,7 @@ func (in *instance) openConnections(ctx context.Context, s *lifecycle.State) (fo
 
 		by, member := in.identify(c.Client.Addr())
 		if member == "" {
-			found.UsedBy = by + " that is still open"
+			found.UsedBy = by + app.UseStillOpen
 			return found, nil
 		}
 		if !slices.Contains(found.Clients, member) {

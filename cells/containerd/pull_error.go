@@ -66,7 +66,7 @@ func pullErrorMessage(ref string, err error) string {
 	case errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, syscall.EHOSTUNREACH):
 		return "the brain's registry does not respond"
 	case errors.As(err, &timeout) && timeout.Timeout():
-		return fmt.Sprintf("%s did not respond in time", host)
+		return fmt.Sprintf("%s did not respond in time %s", host, app.RegistryDownCode)
 	case strings.Contains(text, diskspace.ErrFull.Error()): // errors of unpacking arrive as text
 		return text[strings.Index(text, diskspace.ErrFull.Error()):]
 	case errors.Is(err, syscall.ENOSPC):

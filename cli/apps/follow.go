@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -97,7 +96,7 @@ func warnIfNoTagMatches(ctx context.Context, st *cmdutil.Streams, c *client.Clie
 	for _, a := range apps {
 		earlier := a.Following.Error // it may be about other settings
 		for f.HasPattern() && a.HasTag() && !a.Origin.OneOff && !knowsMatch(a, f.Tags) {
-			if failure := a.Following.Error; (failure != "" && failure != earlier) || strings.Contains(failure, " matches "+f.Tags+";") {
+			if failure := a.Following.Error; (failure != "" && failure != earlier) || a.Following.Unmatched == f.Tags {
 				st.Warn("%s gets no updates for now: %s", a.Name, failure)
 				break
 			}

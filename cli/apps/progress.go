@@ -108,7 +108,7 @@ func stateText(s *cmdutil.Screen, in app.Instance, revision bool) string {
 	case in.State == app.Unclaimed && in.Reason != "":
 		text += ": " + s.Sanitize(in.Reason)
 	case in.WaitsForRoom(), in.Unready && in.Reason != "", in.Cause == app.CauseClosedPort, listensElsewhere(in),
-		in.Cause == app.CauseAtWork, in.Launching() && strings.HasPrefix(in.Reason, "waiting for "):
+		in.Cause == app.CauseAtWork, in.Launching() && (in.Cause == app.CauseVolume || in.Cause == app.CauseNetwork):
 		text += fmt.Sprintf("%s: %s", place, s.Sanitize(in.Reason))
 	case in.Cell != "":
 		text += place

@@ -61,7 +61,7 @@ func failureOf(err error) *Failure {
 	if len(f.Causes) > 0 {
 		code = ExitCode(f.Causes[0])
 	}
-	return &Failure{Code: code, Err: f.Err, Details: f.Details, Hint: f.Hint}
+	return &Failure{Code: code, Err: f.Err, Details: f.Lines(), Hint: f.Hint}
 }
 
 // ExitCode returns the program's exit code for err.

@@ -185,8 +185,8 @@ func (d *detector) checkFailovers() {
 	}
 
 	for _, e := range slices.Backward(d.Events) {
-		var volume, from string
-		if _, err := fmt.Sscanf(e.Message, "volume %s failed over from cell %s", &volume, &from); err != nil {
+		volume := e.Subject
+		if volume == "" { // the event is from before an upgrade, and its alert has been sent
 			continue
 		}
 
@@ -198,7 +198,7 @@ func (d *detector) checkFailovers() {
 		c.Cause = e.Message
 		c.Command = program + " volumes"
 		c.Advice = "This shows where the volumes and their copies are."
-		d.addFailover(c, d.machine(from), volumeFailoverTime)
+		d.addFailover(c, d.machine(e.FormerCell), volumeFailoverTime)
 	}
 }
 

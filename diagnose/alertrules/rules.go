@@ -198,6 +198,7 @@ func (d *detector) checkProblems() {
 				Cell:    p.Cell,
 				Since:   p.Since,
 				Summary: "Lattice " + p.What,
+				Problem: p.What,
 				Cause:   p.Error,
 				Command: program + " doctor",
 				Advice:  sentence(p.Advice),

@@ -72,7 +72,7 @@ func TestDetect(t *testing.T) {
 	tookOver := func(in *input) { in.FormerLeader, in.LeadsSince = "b", ago(30*time.Second) }
 	failedOver := func(in *input) {
 		const text = "volume web.shop/data/0 failed over from cell b to its copy on cell c, so 3s are lost"
-		in.Events = []app.Event{{At: now, Cell: "c", Message: text}}
+		in.Events = []app.Event{{At: now, Cell: "c", Subject: "web.shop/data/0", FormerCell: "b", Message: text}}
 	}
 
 	type changes = []func(*input)

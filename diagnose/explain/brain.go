@@ -41,9 +41,9 @@ func (f Input) withBrain(s Explanation, name string) Explanation {
 		}
 
 		// The advice for cells would start the machine without the brain.
-		s.Suggestions = slices.DeleteFunc(s.Suggestions, func(next Suggestion) bool { return strings.HasPrefix(next.Command, "on its machine") })
+		s.Suggestions = slices.DeleteFunc(s.Suggestions, func(next Suggestion) bool { return strings.HasPrefix(next.Command, onItsMachine) })
 		s.Suggestions = append(s.Suggestions,
-			Suggestion{"on its machine: lattice doctor --host", "checks the machine, and whether lattice is running"},
+			Suggestion{onItsMachine + "lattice doctor --host", "checks the machine, and whether lattice is running"},
 			Suggestion{f.command("brain remove %s", name), "takes its brain out of the cluster, if the machine is lost for good"})
 	}
 

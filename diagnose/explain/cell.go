@@ -87,20 +87,20 @@ func (f Input) diagnoseCell(c app.Cell, here []app.Instance) (well bool, verdict
 	for _, e := range f.Events {
 		if e.Kind == app.EventCellRevoked && e.Cell == c.ID && c.State != app.CellAlive {
 			return false, c.ID + " was removed from the cluster" + byActor(e.Actor), []Suggestion{
-				{"on its machine: lattice down, then lattice cell --join ADDRESS --token-file FILE", "joins it again, with a new token"},
+				{onItsMachine + "lattice down, then lattice cell --join ADDRESS --token-file FILE", "joins it again, with a new token"},
 			}
 		}
 	}
 
 	look := []Suggestion{
-		{"on its machine: lattice doctor --host", "checks the machine"},
-		{"on its machine: systemctl restart lattice", "restarts Lattice if it's installed as a service"},
-		{"on its machine: lattice cell --detach", "starts Lattice if it isn't a service"},
+		{onItsMachine + "lattice doctor --host", "checks the machine"},
+		{onItsMachine + "systemctl restart lattice", "restarts Lattice if it's installed as a service"},
+		{onItsMachine + "lattice cell --detach", "starts Lattice if it isn't a service"},
 	}
 	switch {
 	case c.State == app.CellDead:
 		return false, c.ID + " is dead; its instances moved to other cells, unless they need its volumes or lack room", append(look,
-			Suggestion{"on its machine: lattice down, then lattice cell --detach --join ADDRESS", "if it can't find the brain at a new address"})
+			Suggestion{onItsMachine + "lattice down, then lattice cell --detach --join ADDRESS", "if it can't find the brain at a new address"})
 	case c.Slow():
 		return false, fmt.Sprintf("%s is slow: Lattice is running there but not responding; "+
 			"it keeps its instances for another %s and gets no new ones", c.ID, timeUntil(c.SlowUntil, f.Now)), look[:1]

@@ -48,6 +48,9 @@ type Suggestion struct {
 	Effect  string `json:"why"`
 }
 
+// onItsMachine begins a Suggestion.Command that has to be run on a cell's or a brain's machine.
+const onItsMachine = "on its machine: "
+
 // Input is everything an explanation is based on. Events and logs are optional, and make the history more complete.
 type Input struct {
 	Program  string // name of the command line program, for suggestions

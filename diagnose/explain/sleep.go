@@ -3,7 +3,6 @@ package explain
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"lattice/app"
@@ -78,7 +77,7 @@ func (ac appContext) suggestSleep(s *app.SleepStatus) []Suggestion {
 				return []Suggestion{{ac.command("explain %s", other.App.Name), "says what keeps that app awake, and this one with it"}}
 			}
 		}
-	case s.State == app.SleepAwake && strings.Contains(s.UsedBy, "router") && len(ac.status.URLs) > 0 && len(a.SleepPaths) == 0:
+	case s.State == app.SleepAwake && s.WasUsedThroughRouter() && len(ac.status.URLs) > 0 && len(a.SleepPaths) == 0:
 		return []Suggestion{{ac.command("update %s --sleep-path /health", a.Name), // it would replace other paths
 			"lets routers answer that path themselves, in case a monitor keeps it awake"}}
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 func TestSleep(t *testing.T) {
-	const after, router = app.Duration(10 * time.Minute), "a request through a router"
+	const after, router = app.Duration(10 * time.Minute), app.UseThroughRouter
 	recently := noon.Add(59 * time.Minute)
 	shop := func(name string, s *app.SleepStatus, mode app.SleepMode) app.Status {
 		if s != nil {
@@ -54,7 +54,7 @@ func TestSleep(t *testing.T) {
 }
 
 func TestSleepPathIsOnlySuggestedToAppsWithoutOne(t *testing.T) {
-	st := web(app.Instance{State: app.Running, Cell: "c1", Since: noon, Sleep: &app.SleepStatus{State: app.SleepAwake, UsedBy: "a router"}})
+	st := web(app.Instance{State: app.Running, Cell: "c1", Since: noon, Sleep: &app.SleepStatus{State: app.SleepAwake, UsedBy: app.UseThroughRouter}})
 	st.URLs = []string{"http://web.test"}
 	for _, paths := range [][]string{nil, {"/ping"}} {
 		st.App.SleepPaths = paths

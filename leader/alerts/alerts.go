@@ -15,7 +15,6 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -248,7 +247,7 @@ func (s *Set) Alerts() []app.Alert {
 
 // wants reports whether a receiver is to be told of an alert now.
 func (s *Set) wants(r app.AlertReceiver, a app.Alert, now time.Time) bool {
-	itself := a.Rule == app.AlertDelivery && strings.HasSuffix(a.Summary, cantReach+r.Name)
+	itself := a.Rule == app.AlertDelivery && a.Problem == cantReach+r.Name
 	return r.Hears(a) && !itself && s.silencedUntil(a, now).IsZero()
 }
 

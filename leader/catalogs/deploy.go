@@ -88,7 +88,7 @@ func (s *Set) prepare(ctx context.Context, who app.Principal, r app.TemplateRequ
 
 	plan, err := s.cfg.Deploys.Plan(ctx, request)
 	if err == nil && plan.Error != "" {
-		reason, _, _ := strings.Cut(plan.Error, "\nTo do without that permission") // that advice is for projects that already run
+		reason := strings.TrimSuffix(plan.Error, deploys.DirectoryAdvice) // that advice is for projects that already run
 		reason = strings.ReplaceAll(reason, server.CheckoutDir+"/"+r.Project+"/", "")
 		target := r.Project
 		if r.Host != "" {

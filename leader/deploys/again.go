@@ -13,6 +13,7 @@ import (
 
 	"lattice/app"
 	"lattice/apply"
+	"lattice/apply/compose"
 )
 
 // This file deploys the stored source of a release again, with other variables.
@@ -204,7 +205,7 @@ func (c *child) environment(commit string) map[string]string {
 func (c *child) variablesAdvice(err error) string {
 	f, ok := errors.AsType[*apply.Failure](err)
 	hasNotStarted := ok && f.Kind == apply.Failed && (c.Deploy.Commit != "" || c.Deploy.Trigger == app.TriggerPush)
-	lacksValue := strings.Contains(err.Error(), "required variable") || strings.Contains(err.Error(), "env_file")
+	lacksValue := errors.Is(err, compose.ErrEnvFile) || strings.Contains(err.Error(), "required variable") // in compose-go's words
 	if c.Again != nil || c.Preview || !(hasNotStarted || lacksValue) {
 		return ""
 	}

@@ -89,7 +89,7 @@ func childMain() error {
 
 	c.http = &http.Client{Transport: transport}
 	c.progress = &progress{out: os.Stdout, brain: brain}
-	c.Engine = apply.Engine{Brain: brain, Progress: c.progress, Force: true, BeforePrune: c.commit}
+	c.Engine = apply.Engine{Brain: brain, Progress: c.progress, Force: true, BeforePrune: c.commit, Unattended: true}
 	c.Engine.Rehearse = c.job.Rehearse
 	c.Rehearsals = childRehearsals{&c}
 	c.checkout = filepath.Join(server.CheckoutDir, c.sourceName())
@@ -98,6 +98,7 @@ func childMain() error {
 	} else if err != nil && !errors.Is(err, errHeld) {
 		c.result.Error = errorText(err, c.checkout) + cmp.Or(refusalAdvice(err), c.variablesAdvice(err))
 		c.result.Temporary = isTemporary(err)
+		_, c.result.Remedies = app.SplitRemedies(err)
 	}
 	if c.Preview {
 		c.result.Warnings = c.progress.notes
@@ -344,10 +345,10 @@ func (c *child) prepare(ctx context.Context) (*apply.Deployment, error) {
 		c.Progress.Warn("%s", w)
 	}
 
-	if f, ok := errors.AsType[*apply.Failure](err); ok && strings.Contains(f.Hint, "--skip-unsupported") {
+	if f, ok := errors.AsType[*apply.Failure](err); ok && errors.Is(err, apply.ErrUnsupported) {
 		f.Hint = "remove them from the file"
 	} else if (err != nil && !ok) || (ok && f.Hint == "") {
-		if strings.Contains(err.Error(), "no such file") || strings.Contains(err.Error(), "not found") {
+		if isMissingFile(err) {
 			err = fmt.Errorf("%w\nA deploy on the brain can only read the files that are in the repository", err)
 		}
 	}
@@ -371,6 +372,11 @@ func (c *child) prepare(ctx context.Context) (*apply.Deployment, error) {
 		c.result.Refused = f.Kind == apply.BadInput
 	}
 	return deployment, err
+}
+
+// isMissingFile reports whether err says that a file doesn't exist. compose-go passes on the system's error as text, or has its own.
+func isMissingFile(err error) bool {
+	return strings.Contains(err.Error(), "no such file") || strings.Contains(err.Error(), "not found")
 }
 
 // findVariables adds the variables of Compose files to a preview. If the files can't be read, Load says why.
@@ -399,14 +405,16 @@ func errorText(err error, checkout string) string {
 	return strings.ReplaceAll(apply.FailureText(err), checkout+"/", "")
 }
 
+// DirectoryAdvice ends the error of a deploy that may not use a directory.
+const DirectoryAdvice = "\nTo do without that permission, first run 'ltc compose up -d --directories copy' where the project was " +
+	"deployed from. For a directory outside the project, use --directories volume."
+
 // refusalAdvice returns a line to append to a refusal that a local command can get around, or "".
 func refusalAdvice(err error) string {
-	says := func(text string) bool { return strings.Contains(err.Error(), text) }
 	switch {
-	case says("may not use the directory"):
-		return "\nTo do without that permission, first run 'ltc compose up -d --directories copy' where the project was deployed from. " +
-			"For a directory outside the project, use --directories volume."
-	case says("/NAME belong to the project"), says("only has access to the project"), says("and can't connect it to"):
+	case errors.Is(err, app.ErrDirectoryNotAllowed):
+		return DirectoryAdvice
+	case errors.Is(err, app.ErrOutsideProject):
 		return "\nNo permission lets a deploy on the brain reach outside its project. An admin can deploy these files with 'ltc apply'."
 	}
 	return ""

@@ -48,7 +48,7 @@ func stepsBetween(from, to []app.App) (steps []app.DeployStep) {
 
 // withoutSourcePath leaves out the change of App.AppliedFrom. For a deploy on the brain, that is a path in its sandbox.
 func withoutSourcePath(changes []app.Change) []app.Change {
-	return slices.DeleteFunc(slices.Clone(changes), func(c app.Change) bool { return c.What == "Applied from" })
+	return slices.DeleteFunc(slices.Clone(changes), func(c app.Change) bool { return c.What == appdiff.LabelAppliedFrom })
 }
 
 // stepTo describes the change of an app. before is nil for a new app.

@@ -27,9 +27,6 @@ type progress struct {
 
 func (p *progress) Info(format string, args ...any) {
 	text := strings.TrimLeft(fmt.Sprintf(format, args...), "\n")
-	if strings.Contains(text, " continues. ") { // what the engine says after Ctrl-C isn't true here
-		return
-	}
 
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -499,5 +499,5 @@ func isTemporary(err error) bool {
 		return true
 	}
 	kinds := []error{errInterrupted, app.ErrUnavailable, app.ErrConflict, app.ErrDiskFull, diskspace.ErrFull, api.ErrTooManyRequests}
-	return slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) }) || registry.MayPass(err.Error())
+	return slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) }) || registry.IsTemporary(err)
 }

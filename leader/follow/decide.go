@@ -60,20 +60,28 @@ func platformsOf(a *app.App, cells []app.Cell) string {
 }
 
 // hold returns why an app doesn't get a new version now, or "" if there is no obstacle. others are the apps of the same
-// project, and deploying says that the brain is deploying there.
-func hold(s app.Status, f app.Follow, others []app.App, deploying bool, now time.Time) string {
+// project, and deploying says that the brain is deploying there. needsPerson means that the obstacle won't go away by itself.
+func hold(s app.Status, f app.Follow, others []app.App, deploying bool, now time.Time) (why string, needsPerson bool) {
+	const notAutomatic = "it isn't deployed automatically, because "
 	a := &s.App
-	window, err := app.ParseWindow(f.Window)
 	if obstacle := cmp.Or(a.FollowObstacle(f), migration(a, others), failedElsewhere(a, others)); obstacle != "" {
-		return app.HeldForPerson + obstacle
+		return notAutomatic + obstacle, true
 	}
 
+	window, err := app.ParseWindow(f.Window)
+	if err != nil {
+		return notAutomatic + err.Error(), true
+	}
+	return waitReason(s, f, window, others, deploying, now), false
+}
+
+// waitReason returns what the update of an app is waiting for, or "". The arguments are as for hold, and window is that of f.
+func waitReason(s app.Status, f app.Follow, window app.Window, others []app.App, deploying bool, now time.Time) string {
+	a := &s.App
 	starting := func(in app.Instance) bool {
 		return in.Crashes == 0 && (!in.Ready() || in.NotListening)
 	}
 	switch {
-	case err != nil:
-		return app.HeldForPerson + err.Error()
 	case isIdle(s): // nothing would check the update
 		return "it is waiting until the app is running"
 	case a.GuardsData():

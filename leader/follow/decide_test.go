@@ -63,8 +63,12 @@ func TestHold(t *testing.T) {
 		other := app.App{Name: "migrate", Spec: spec}
 		s.App.CreatedAt = noon
 		tt.change(&s, &f, &other)
-		if got := hold(s, f, []app.App{other}, other.Stopped, noon); !strings.Contains(got, tt.want) || (tt.want == "" && got != "") {
+		got, needsPerson := hold(s, f, []app.App{other}, other.Stopped, noon)
+		if !strings.Contains(got, tt.want) || (tt.want == "" && got != "") {
 			t.Errorf("got %q, want %q", got, tt.want)
+		}
+		if needsPerson != strings.Contains(got, "isn't deployed automatically") {
+			t.Errorf("%q needs a person: %v", got, needsPerson)
 		}
 	}
 }

@@ -174,6 +174,10 @@ func (p *project) step(ctx context.Context, a app.App) error {
 			return nil
 		}
 		status = withError(status, err, time.Now().UTC())
+		status.Unmatched = ""
+		if errors.Is(err, registry.ErrNoTagMatches) {
+			status.Unmatched = f.Tags
+		}
 	} else {
 		status = app.FollowStatus{Inherited: status.Inherited, Rejected: status.Rejected, Updating: status.Updating}
 	}
@@ -247,6 +251,7 @@ func (p *project) examine(ctx context.Context, a app.App, f app.Follow, status *
 
 	status.Skipped = found.skipped
 	status.Held = ""
+	status.NeedsPerson = false
 	if !isNew(&a, found.ImageVersion) {
 		status.Available = app.ImageVersion{}
 		return nil, nil
@@ -267,7 +272,7 @@ func (p *project) examine(ctx context.Context, a app.App, f app.Follow, status *
 	}
 
 	s.App.Following.Available = status.Available
-	status.Held = hold(s, f, p.services(&a), p.isDeploying(), time.Now())
+	status.Held, status.NeedsPerson = hold(s, f, p.services(&a), p.isDeploying(), time.Now())
 	if status.Held != "" {
 		return nil, nil
 	}

@@ -359,7 +359,7 @@ func (k *Keeper) RollBackVolumes(ctx context.Context, ids []string, name string,
 
 	return k.rollBack(ctx, group, name, may, func(set []app.StoredVolume) error {
 		if slices.ContainsFunc(ids, func(id string) bool { return !slices.Contains(idsOf(set), id) }) {
-			return fmt.Errorf("the snapshot %s was %w", name, app.ErrConflict)
+			return fmt.Errorf("the snapshot %s was %w", name, app.ErrChanged)
 		}
 		message := fmt.Sprintf("volume %s was rolled back to the snapshot %s", namesOf(set), name)
 		return k.volumes.BeginEpoch(ctx, volumes.EpochsFrom(set, name), app.EventVolumeRolledBack, message)

@@ -109,7 +109,7 @@ func (t trustAPI) RenewExpiredCertificate(cell string, r api.LateRenewal) ([]byt
 	l.journal.Emit(app.Event{
 		Kind:  app.EventCellRenewed,
 		Cell:  cell,
-		Actor: "cell " + cell,
+		Actor: app.ActorCell.Named(cell),
 		Index: app.NoIndex,
 		Message: fmt.Sprintf(
 			"from %s, with the key of a certificate whose end date is %s UTC", r.RemoteAddr, last.NotAfter.UTC().Format(time.DateTime)),

@@ -96,7 +96,7 @@ func (c *cellCheck) open(ctx context.Context, broker *exec.Broker) (err error) {
 	defer cancel()
 
 	c.session, err = broker.Open(setup, ctx, sessions.Spec{
-		Actor:    "doctor on " + c.Cell,
+		Actor:    app.ActorDoctor.Named(c.Cell),
 		Target:   app.Instance{Cell: c.Cell},
 		NoEvents: true,
 		Request:  sessions.Request{Kind: sessions.KindCheckConnections},

@@ -2,22 +2,18 @@ package brain
 
 import (
 	"context"
-	"strings"
 
 	"lattice/app"
 	"lattice/cluster"
 	"lattice/diagnose/doctor"
 )
 
-const holdsFloating = " holds the floating address "
-
 // reportFloating emits an event whenever another router holds a floating address, until ctx is done.
 func (l *leader) reportFloating(ctx context.Context) error {
 	// The journal knows what earlier terms have reported. Gossip doesn't, since an address often moves during the election.
 	reported := map[string]string{} // the last message about each address
 	for _, e := range l.journal.Tail(app.EventQuery{Kind: app.EventFloatingMoved, Limit: -1}) {
-		_, addr, _ := strings.Cut(e.Message, holdsFloating)
-		reported[addr] = e.Message
+		reported[e.Subject] = e.Message
 	}
 
 	for {
@@ -27,9 +23,9 @@ func (l *leader) reportFloating(ctx context.Context) error {
 				continue
 			}
 			addr := a.Address.String()
-			if message := a.Holders[0] + holdsFloating + addr; message != reported[addr] {
+			if message := a.Holders[0] + " holds the floating address " + addr; message != reported[addr] {
 				reported[addr] = message
-				l.journal.Emit(app.Event{Kind: app.EventFloatingMoved, Index: app.NoIndex, Message: message})
+				l.journal.Emit(app.Event{Kind: app.EventFloatingMoved, Index: app.NoIndex, Subject: addr, Message: message})
 			}
 		}
 

@@ -12,8 +12,8 @@ import (
 // explainUnplaceable returns why an app fits on no cell.
 func (p *Planner) explainUnplaceable(spec *app.App) rejection {
 	if p.capacity.startLimitReached() {
-		return rejection{app.CauseTurn, fmt.Sprintf("waiting for its turn: %s starting, which is the limit",
-			plural(p.capacity.starting, "instance is", "instances are"))}
+		return reject(app.CauseTurn, fmt.Sprintf("waiting for its turn: %s starting, which is the limit",
+			plural(p.capacity.starting, "instance is", "instances are")))
 	}
 
 	key := reasonKey{need: spec.Resources(), platforms: spec.PlatformKey()}
@@ -24,7 +24,7 @@ func (p *Planner) explainUnplaceable(spec *app.App) rejection {
 	r, known := p.reasonCache[key]
 	if !known {
 		s := p.capacity.diagnose(spec, p.capacity.cells)
-		r = rejection{s.cause(), s.String()}
+		r = reject(s.cause(), s.String()).by(s.obstacle())
 		p.reasonCache[key] = r
 	}
 	return r
@@ -40,8 +40,23 @@ type reasonKey struct {
 // A rejection is the reason why no cell was found. The zero rejection means that there
 // is one.
 type rejection struct {
-	cause  app.Cause
-	reason string // one sentence
+	cause    app.Cause
+	reason   string       // one sentence
+	obstacle app.Obstacle // may be empty
+}
+
+// reject returns a rejection without an obstacle.
+func reject(cause app.Cause, reason string) rejection { return rejection{cause: cause, reason: reason} }
+
+// by returns r with an obstacle.
+func (r rejection) by(obstacle app.Obstacle) rejection {
+	r.obstacle = obstacle
+	return r
+}
+
+// of returns the record that says that r keeps an instance of an app from being placed.
+func (r rejection) of(name string, index int) app.Unplaceable {
+	return app.Unplaceable{App: name, Index: index, Cause: r.cause, Reason: r.reason, Obstacle: r.obstacle}
 }
 
 // A diagnosis explains why an instance fits on none of some cells.
@@ -52,6 +67,7 @@ type diagnosis struct {
 	excluded  map[string]int  // number of cells that are ruled out, by reason: "singular|plural"
 	order     []string        // the keys of excluded, as they were found
 	available []*cellCapacity // cells that are not ruled out
+	unmet     []app.Obstacle  // the kinds of constraints that rule cells out
 
 	otherPlatform int    // number of cells that are ruled out by their platform
 	platformNeed  string // why, if there are any
@@ -90,15 +106,7 @@ func (cc *clusterCapacity) diagnose(spec *app.App, cells []*cellCapacity) *diagn
 		case cc.perCell[cell.index] > 0 && spec.OnlyOnePerCell():
 			why = "already runs one of its instances|already run one of its instances"
 		default:
-			switch lack := spec.UnmetConstraint(cell.Cell); {
-			case lack == "":
-			case lack == app.UnmetPrivileged:
-				why = "does not allow privileged apps|do not allow privileged apps"
-			case strings.HasPrefix(lack, app.UnmetZone):
-				why = "is not in " + lack + "|are not in " + lack
-			default:
-				why = "lacks " + lack + "|lack " + lack
-			}
+			why = s.addUnmet(spec.ObstacleOn(cell.Cell))
 		}
 		if why == "" {
 			s.addAvailable(cell, cc.MaxStartsPerCell)
@@ -112,6 +120,24 @@ func (cc *clusterCapacity) diagnose(spec *app.App, cells []*cellCapacity) *diagn
 	}
 
 	return s
+}
+
+// addUnmet notes the result of App.ObstacleOn, and returns its key for excluded, or "" if the cell meets all constraints.
+func (d *diagnosis) addUnmet(obstacle app.Obstacle, lack string) string {
+	if obstacle == "" {
+		return ""
+	}
+	if !slices.Contains(d.unmet, obstacle) {
+		d.unmet = append(d.unmet, obstacle)
+	}
+
+	switch obstacle {
+	case app.ObstaclePrivileged:
+		return "does not allow privileged apps|do not allow privileged apps"
+	case app.ObstacleZone:
+		return "is not in " + lack + "|are not in " + lack
+	}
+	return "lacks " + lack + "|lack " + lack
 }
 
 func (d *diagnosis) addAvailable(cell *cellCapacity, starts int) {
@@ -136,6 +162,27 @@ func (d *diagnosis) cause() app.Cause {
 		return app.CausePlatform
 	}
 	return app.CauseRoom
+}
+
+// obstacle returns what a user should change first, or "" if the instance only has to wait for its turn.
+func (d *diagnosis) obstacle() app.Obstacle {
+	switch {
+	case d.throttled():
+		return ""
+	case d.cause() == app.CausePlatform:
+		return app.ObstaclePlatform
+	case slices.Contains(d.unmet, app.ObstacleHostAccess):
+		return app.ObstacleHostAccess
+	case len(d.available) > 0:
+		return app.ObstacleRoom
+	}
+
+	for _, obstacle := range []app.Obstacle{app.ObstaclePrivileged, app.ObstacleLabel, app.ObstacleZone} {
+		if slices.Contains(d.unmet, obstacle) {
+			return obstacle
+		}
+	}
+	return app.ObstacleOther
 }
 
 // String describes the resources needed, the free resources, and why some cells are ruled out: "needs 512 MiB memory;

@@ -28,19 +28,19 @@ func (p *Planner) waitsForProject(pending pendingInstance) rejection {
 	project := pending.project()
 	for _, h := range p.headroomLeft[project] {
 		if h.MemoryMB < pending.spec.MemoryMB || h.Instances < 1 {
-			return rejection{app.CauseTurn, fmt.Sprintf("waiting for its turn: %s would take more than twice its quota, "+
-				"counting the instances that are still stopping or being replaced", h.Owner)}
+			return reject(app.CauseTurn, fmt.Sprintf("waiting for its turn: %s would take more than twice its quota, "+
+				"counting the instances that are still stopping or being replaced", h.Owner))
 		}
 	}
 
 	if pending.task != nil && pending.task.LimitedBuild {
 		if group := p.forks.LimitGroup(project); p.builds[group] >= app.MaxProjectBuilds {
-			return rejection{app.CauseTurn, fmt.Sprintf("waiting for its turn: the project %s is running %d builds", group, p.builds[group])}
+			return reject(app.CauseTurn, fmt.Sprintf("waiting for its turn: the project %s is running %d builds", group, p.builds[group]))
 		}
 	}
 	if n := p.capacity.startingByProject[project]; p.extraStarts > 0 && n >= p.extraStarts {
-		return rejection{app.CauseTurn, "waiting for its turn: the limit for starts is reached, and in its project " +
-			plural(n, "instance is", "instances are") + " starting"}
+		return reject(app.CauseTurn, "waiting for its turn: the limit for starts is reached, and in its project "+
+			plural(n, "instance is", "instances are")+" starting")
 	}
 	return rejection{}
 }
@@ -77,8 +77,7 @@ func (p *Planner) reject(pending pendingInstance, r rejection) {
 	case pending.task != nil:
 		p.decision.Unplaceable = append(p.decision.Unplaceable, app.Unplaceable{Task: pending.task.Name, Cause: r.cause, Reason: r.reason})
 	default:
-		p.decision.Unplaceable = append(p.decision.Unplaceable,
-			app.Unplaceable{App: pending.spec.Name, Index: pending.index, Cause: r.cause, Reason: r.reason})
+		p.decision.Unplaceable = append(p.decision.Unplaceable, r.of(pending.spec.Name, pending.index))
 	}
 }
 

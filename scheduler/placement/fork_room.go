@@ -20,8 +20,8 @@ func (p *Planner) noContainerForFork(pending pendingInstance, cell *cellCapacity
 	if !isCrowded || !p.isFork(pending.project()) {
 		return rejection{}
 	}
-	return rejection{app.CauseRoom, fmt.Sprintf("no room: cell %s runs %d of at most %d containers, and keeps the rest from forks",
-		cell.ID, cell.Used.Containers, cell.Capacity.Containers)}
+	return reject(app.CauseRoom, fmt.Sprintf("no room: cell %s runs %d of at most %d containers, and keeps the rest from forks",
+		cell.ID, cell.Used.Containers, cell.Capacity.Containers))
 }
 
 // mayTakeForksRoom reports whether placeOverForks should try again after a rejection.

@@ -89,7 +89,7 @@ func (p *Planner) cellWithPaths(pending pendingInstance, affinity app.DataAffini
 	home := p.capacity.byID[h.Cell]
 	switch {
 	case slices.ContainsFunc(holders, startsTooMany):
-		return nil, rejection{app.CauseTurn, "waiting for its turn: too many instances are starting on the cell that has " + h.Path}
+		return nil, reject(app.CauseTurn, "waiting for its turn: too many instances are starting on the cell that has "+h.Path)
 	case home == nil || home.State != app.CellAlive:
 		return nil, pathCellGone(h)
 	case len(holders) == 0:
@@ -157,8 +157,7 @@ func (p *Planner) keepForPath(state *appState, inst *Instance) bool {
 
 		state.settled = false
 		r := pathCellGone(places[i])
-		p.decision.Unplaceable = append(p.decision.Unplaceable,
-			app.Unplaceable{App: state.name, Index: inst.Index, Cause: r.cause, Reason: r.reason})
+		p.decision.Unplaceable = append(p.decision.Unplaceable, r.of(state.name, inst.Index))
 		return true
 	}
 	return false
@@ -170,7 +169,7 @@ func pathCellGone(h app.HostPath) rejection {
 
 // waitsForPath is the reason of an instance that can't run where its data is. why continues the sentence after the cell's name.
 func waitsForPath(h app.HostPath, why string) rejection {
-	return rejection{app.CauseHostPath, fmt.Sprintf("its data in %s is on cell %s%s; 'ltc %s' lets it start elsewhere, without that data, "+
+	return reject(app.CauseHostPath, fmt.Sprintf("its data in %s is on cell %s%s; 'ltc %s' lets it start elsewhere, without that data, "+
 		"and storage that cells share needs --allow-path PATH:shared",
-		h.Path, h.Cell, why, h.ForgetCommand())}
+		h.Path, h.Cell, why, h.ForgetCommand())).by(app.ObstacleOwnCell)
 }

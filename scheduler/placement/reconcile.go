@@ -133,6 +133,7 @@ func (p *Planner) keepOnCell(state *appState, inst *Instance) bool {
 		Cause: app.CauseRoom,
 		Reason: fmt.Sprintf("it belongs to cell %s, which is gone: it waits until the cell is back; 'ltc cell drain %s' gives up on the cell",
 			inst.Cell, inst.Cell),
+		Obstacle: app.ObstacleOwnCell,
 	})
 	return true
 }

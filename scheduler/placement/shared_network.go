@@ -111,7 +111,7 @@ func (p *Planner) cellWithNetwork(pending pendingInstance) (*cellCapacity, rejec
 	owner := pending.spec.NetworkOwner()
 	host, _ := p.hostOf(pending.spec, pending.index)
 	if host == nil {
-		return nil, rejection{app.CauseNetwork, fmt.Sprintf("it waits for %s, whose network it uses", instanceName(owner, pending.index))}
+		return nil, reject(app.CauseNetwork, fmt.Sprintf("it waits for %s, whose network it uses", instanceName(owner, pending.index)))
 	}
 
 	for _, v := range pending.spec.NamedVolumes() {
@@ -121,12 +121,12 @@ func (p *Planner) cellWithNetwork(pending pendingInstance) (*cellCapacity, rejec
 		}
 
 		if at := p.volumeCell(key); at != "" && at != host.ID {
-			return nil, rejection{
+			return nil, reject(
 				app.CauseVolume,
 				fmt.Sprintf(
 					"its volume %s is on cell %s, and %s, whose network it uses, on cell %s: 'ltc volume move %s --to %s' brings them together",
 					key, at, owner, host.ID, key, host.ID),
-			}
+			)
 		}
 	}
 
@@ -134,6 +134,7 @@ func (p *Planner) cellWithNetwork(pending pendingInstance) (*cellCapacity, rejec
 		return host, rejection{}
 	}
 
-	return nil, rejection{app.CauseNetwork, fmt.Sprintf("it can only run with %s, whose network it uses, on cell %s: %s",
-		owner, host.ID, p.capacity.diagnose(pending.spec, []*cellCapacity{host}))}
+	d := p.capacity.diagnose(pending.spec, []*cellCapacity{host})
+	reason := fmt.Sprintf("it can only run with %s, whose network it uses, on cell %s: %s", owner, host.ID, d)
+	return nil, reject(app.CauseNetwork, reason).by(d.obstacle())
 }

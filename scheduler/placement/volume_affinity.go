@@ -174,10 +174,10 @@ func (p *Planner) cellWithVolume(pending pendingInstance, volume app.VolumeKey) 
 			return nil, volumeHeld(key, why)
 		}
 		if other := p.volumeCell(key); other != "" && other != cell {
-			return nil, rejection{
+			return nil, reject(
 				app.CauseVolume, fmt.Sprintf("its volume %s is on cell %s and %s on cell %s: 'ltc volume move %s --to %s' brings them together",
 					volume, cell, key, other, key, cell),
-			}
+			)
 		}
 	}
 
@@ -186,62 +186,57 @@ func (p *Planner) cellWithVolume(pending pendingInstance, volume app.VolumeKey) 
 	case target == nil || target.State == app.CellDead:
 		return nil, p.volumeCellGone(volume, cell)
 	case target.State == app.CellSuspect:
-		return nil, rejection{
+		return nil, reject(
 			app.CauseVolume, fmt.Sprintf("its volume %s is on cell %s, which does not answer: it waits for the cell", volume, cell),
-		}
+		)
 	case target.DiskFault.IsBroken():
-		return nil, rejection{
+		return nil, reject(
 			app.CauseVolume, fmt.Sprintf("its volume %s is on cell %s, whose disk has failed: 'ltc volumes' says what to do", volume, cell),
-		}
+		)
 	case target.Draining && p.volumeNotes[volume].isDrained() && pending.app != nil && pending.oldInstance == nil &&
 		pending.spec.UnmetConstraint(target.Cell) == "" && p.capacity.free(target).covers(toVector(pending.spec.Resources())):
 		return target, rejection{} // stopped for a failed move, and must not stay down until a move works
 	case target.Draining && p.volumeNotes[volume].Leaving:
-		return nil, rejection{app.CauseTurn, fmt.Sprintf("its volume %s is being moved off cell %s, which is draining", volume, cell)}
+		return nil, reject(app.CauseTurn, fmt.Sprintf("its volume %s is being moved off cell %s, which is draining", volume, cell))
 	case target.Draining && p.volumeNotes[volume].Stuck != "":
-		return nil, rejection{app.CauseVolume, fmt.Sprintf("its volume %s can't leave cell %s, which is draining: %s",
-			volume, cell, p.volumeNotes[volume].Stuck)}
+		return nil, reject(app.CauseVolume, fmt.Sprintf("its volume %s can't leave cell %s, which is draining: %s",
+			volume, cell, p.volumeNotes[volume].Stuck))
 	case target.Draining:
-		return nil, rejection{
+		return nil, reject(
 			app.CauseVolume,
 			fmt.Sprintf("its volume %s is on cell %s, which is draining, and stays there: "+
 				"'ltc volume move %s --to CELL' moves it, 'ltc cell undrain %s' lets it continue",
 				volume, cell, volume, cell),
-		}
+		)
 	case p.capacity.fits(target, pending.oldCell, p.predecessorResources(pending, target)):
 		return target, rejection{}
 	}
 
 	if most := p.capacity.MaxStartsPerCell; most > 0 && target.starting >= most {
-		return nil, rejection{app.CauseTurn, fmt.Sprintf("waiting for its turn: %s starting on cell %s, which has its volume %s",
-			plural(target.starting, "instance is", "instances are"), cell, volume)}
+		return nil, reject(app.CauseTurn, fmt.Sprintf("waiting for its turn: %s starting on cell %s, which has its volume %s",
+			plural(target.starting, "instance is", "instances are"), cell, volume))
 	}
 
-	return nil, rejection{app.CauseVolume, fmt.Sprintf("its volume %s is on cell %s and nowhere else: %s",
-		volume, cell, p.capacity.diagnose(pending.spec, []*cellCapacity{target}))}
+	d := p.capacity.diagnose(pending.spec, []*cellCapacity{target})
+	return nil, reject(app.CauseVolume, fmt.Sprintf("its volume %s is on cell %s and nowhere else: %s", volume, cell, d)).by(d.obstacle())
 }
 
 // volumeHeld is the reason when no instance may use the volume now. A hold ends by itself, so it must fail no wait.
 func volumeHeld(volume app.VolumeKey, why string) rejection {
-	return rejection{app.CauseTurn, fmt.Sprintf("its volume %s %s: it starts when that's done", volume, why)}
+	return reject(app.CauseTurn, fmt.Sprintf("its volume %s %s: it starts when that's done", volume, why))
 }
 
 // volumeCellGone is the reason when the cell that holds the volume is gone.
 func (p *Planner) volumeCellGone(volume app.VolumeKey, cell string) rejection {
+	next := fmt.Sprintf("it waits until the cell is back; 'ltc volume remove %s' abandons the volume, "+
+		"and lets it start elsewhere with an empty one", volume)
 	switch note := p.volumeNotes[volume]; {
 	case note.FailingOver:
-		return rejection{app.CauseVolume, fmt.Sprintf("its volume %s is on cell %s, which is gone: it's failing over to a copy", volume, cell)}
+		next = "it's failing over to a copy"
 	case note.Copied:
-		return rejection{app.CauseVolume, fmt.Sprintf("its volume %s is on cell %s, which is gone: it waits until the cell is back; "+
-			"'ltc volume failover %s' says how much is lost, and starts it on a copy", volume, cell, volume)}
+		next = fmt.Sprintf("it waits until the cell is back; 'ltc volume failover %s' says how much is lost, and starts it on a copy", volume)
 	}
-
-	return rejection{
-		app.CauseVolume,
-		fmt.Sprintf("its volume %s is on cell %s, which is gone: it waits until the cell is back; "+
-			"'ltc volume remove %s' abandons the volume, and lets it start elsewhere with an empty one",
-			volume, cell, volume),
-	}
+	return reject(app.CauseVolume, fmt.Sprintf("its volume %s is on cell %s, which is gone: %s", volume, cell, next)).by(app.ObstacleOwnCell)
 }
 
 // keepForVolume reports whether a placement on a missing cell is kept because the cell holds the instance's volume.
@@ -258,12 +253,7 @@ func (p *Planner) keepForVolume(state *appState, inst *Instance) bool {
 
 	state.settled = false
 	r := p.volumeCellGone(volume, inst.Cell)
-	p.decision.Unplaceable = append(p.decision.Unplaceable, app.Unplaceable{
-		App:    state.name,
-		Index:  inst.Index,
-		Cause:  r.cause,
-		Reason: r.reason,
-	})
+	p.decision.Unplaceable = append(p.decision.Unplaceable, r.of(state.name, inst.Index))
 	return true
 }
 

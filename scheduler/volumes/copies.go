@@ -205,9 +205,12 @@ func (s *State) newStep(g placement.VolumeGroup, next []app.StoredVolume, failov
 			step.Events = append(step.Events, s.ownersEvent(kind, v, format, args...))
 		}
 		switch {
-		case failover != nil: // package alertrules reads the volume and the cell from the message
-			event(app.EventVolumeFailedOver, "volume %s failed over from cell %s to its copy on cell %s, so %s; if cell %[2]s comes back, "+
-				"that is kept as a stranded snapshot", v.VolumeKey, was.Cell, v.Cell, failover.LossText())
+		case failover != nil:
+			e := s.ownersEvent(app.EventVolumeFailedOver, v, "volume %s failed over from cell %s to its copy on cell %s, so %s; "+
+				"if cell %[2]s comes back, that is kept as a stranded snapshot", v.VolumeKey, was.Cell, v.Cell, failover.LossText())
+			e.Subject = v.VolumeKey.String()
+			e.FormerCell = was.Cell
+			step.Events = append(step.Events, e)
 		case v.Fence != 0 && was.Fence == 0:
 			event(app.EventVolumeFenced, "volume %s is about to fail over, because %s", v.VolumeKey,
 				cmp.Or(g.WriteProblem(), "cell "+v.Cell+" is lost"))

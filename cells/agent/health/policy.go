@@ -164,9 +164,9 @@ func (r *readiness) record(err error, _, age time.Duration) Verdict {
 
 	switch {
 	case changed && ready:
-		v.Log = "the instance is ready"
+		v.Log = app.LineReady
 	case changed:
-		v.Log = "the instance is no longer ready and gets no traffic: " + r.describe(err)
+		v.Log = app.LineUnready + ": " + r.describe(err)
 	case v.Cause != r.cause: // a starting instance takes too long
 		v.Log = v.Reason
 	}
@@ -267,7 +267,7 @@ func (d *docker) record(err error, began, age time.Duration) Verdict {
 	v := Verdict{Status: d.status}
 	v.Reason, v.Cause = d.explain(err)
 	if changed && err == nil {
-		v.Log = "the instance is healthy"
+		v.Log = app.LineHealthy
 	} else if changed {
 		v.Log = "the instance is unhealthy: " + d.describe(err)
 	}

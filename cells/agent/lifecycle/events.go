@@ -124,9 +124,9 @@ func (e Started) apply(m *machine) {
 		m.Health = app.HealthStarting
 	case a.Compose:
 	case m.Unready:
-		m.logHealth("the instance is healthy; it gets no traffic until it is ready")
+		m.logHealth(app.LineHealthy + "; it gets no traffic until it is ready")
 	default:
-		m.logHealth("the instance is healthy")
+		m.logHealth(app.LineHealthy)
 	}
 }
 

@@ -9,7 +9,7 @@ const SHOWN = 10;
 // Problems lists the background work that keeps failing, except what one of alerts is about.
 export function Problems({ alerts }) {
   const [{ value: all = [] }] = usePolled('/problems', INTERVAL);
-  const shown = all.filter((p) => !alerts?.some((a) => a.summary.includes(p.what))).slice(0, SHOWN);
+  const shown = all.filter((p) => !alerts?.some((a) => a.problem === p.what)).slice(0, SHOWN);
   if (!shown.length) return null;
 
   return html`<div class="alerts" role="status">
