@@ -54,7 +54,8 @@ func TestSleep(t *testing.T) {
 }
 
 func TestSleepPathIsOnlySuggestedToAppsWithoutOne(t *testing.T) {
-	st := web(app.Instance{State: app.Running, Cell: "c1", Since: noon, Sleep: &app.SleepStatus{State: app.SleepAwake, UsedBy: app.UseThroughRouter}})
+	sleep := &app.SleepStatus{State: app.SleepAwake, UsedBy: app.UseThroughRouter}
+	st := web(app.Instance{State: app.Running, Cell: "c1", Since: noon, Sleep: sleep})
 	st.URLs = []string{"http://web.test"}
 	for _, paths := range [][]string{nil, {"/ping"}} {
 		st.App.SleepPaths = paths
