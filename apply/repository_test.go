@@ -7,7 +7,7 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"lattice/apply"
+	"lattice/apply/source"
 )
 
 func TestAppFilesIn(t *testing.T) {
@@ -30,7 +30,7 @@ func TestAppFilesIn(t *testing.T) {
 		if err := os.CopyFS(dir, files); err != nil {
 			t.Fatal(err)
 		}
-		if got := strings.ReplaceAll(strings.Join(apply.AppFilesIn(dir), " "), dir+string(filepath.Separator), ""); got != tt.want {
+		if got := strings.ReplaceAll(strings.Join(source.AppFilesIn(dir), " "), dir+string(filepath.Separator), ""); got != tt.want {
 			t.Errorf("%v: got %q, want %q", tt.files, got, tt.want)
 		}
 	}

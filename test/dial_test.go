@@ -29,7 +29,7 @@ func mayDial() map[string]string {
 		"diagnose/selftest": "runs on the user's machine",
 
 		"app/sessions/backup.go":          "through a session",
-		"apply/local_cell.go":             "to the Unix socket of a cell on the user's machine",
+		"apply/directories/local_cell.go": "to the Unix socket of a cell on the user's machine",
 		"router":                          "to instances, at the addresses that cells report",
 		"cluster/transport.go":            "to the gossip port of a member",
 		"cluster/presence.go":             "to the gossip port of a member",

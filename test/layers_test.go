@@ -69,6 +69,36 @@ func TestDirectoriesImportOnlyThoseBelow(t *testing.T) {
 	}
 }
 
+// stageImports lists the stages of a deploy, each with the stages that it may import. In particular, carrying out a plan must not need
+// the stages that make it or build its images.
+var stageImports = map[string]string{
+	"source":      "",
+	"await":       "",
+	"directories": "source await",
+	"plan":        "source directories",
+	"inspect":     "source await",
+	"control":     "source await inspect",
+	"images":      "source await plan inspect",
+	"prepare":     "source directories plan images",
+	"execute":     "source await directories plan inspect control",
+	"watch":       "source plan inspect prepare execute",
+}
+
+func TestStagesOfADeployKeepTheirOrder(t *testing.T) {
+	for _, f := range sources(t) {
+		allowed, isStage := stageImports[strings.TrimPrefix(f.pkg, "apply/")]
+		if !isStage || f.test {
+			continue
+		}
+		for _, imp := range f.imports {
+			other := strings.TrimPrefix(imp, module+"apply/")
+			if _, isStage := stageImports[other]; isStage && !listed(allowed, other) {
+				t.Errorf("%s: %s must not import %s", f.name, f.pkg, imp)
+			}
+		}
+	}
+}
+
 func mayImport(from, to string) bool {
 	if top(from) != top(to) {
 		return layer(from) < layer(to)
@@ -94,7 +124,7 @@ var importers = map[string]string{
 	"github.com/hashicorp/memberlist":       "cluster",
 	"github.com/containerd/":                "cells/containerd cells/builder cells/shim",
 	"github.com/moby/buildkit":              "cells/builder",
-	"github.com/moby/patternmatcher":        "apply",
+	"github.com/moby/patternmatcher":        "apply/source apply/watch",
 	"github.com/opencontainers/runc":        "cells/containerd",
 	"tags.cncf.io/":                         "cells/containerd",
 	"github.com/vishvananda/netlink":        "cells/network cells/netd node/host/firewall node/host/floating",

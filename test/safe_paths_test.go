@@ -57,7 +57,7 @@ func trustedPaths() map[string]string {
 			registry/archive/archive.go:eachFile registry/archive/archive.go:openDocker registry/archive/archive.go:openOCI`,
 
 		"only lists names, whose files a safefs.Reader opens": `
-			apply/build_builder.go:languagesIn apply/file_events.go:add apply/watch_rules.go:files`,
+			apply/source/buildpacks.go:LanguagesIn apply/watch/file_events.go:add apply/watch/rules.go:files`,
 
 		"runs inside of a container, with its rights": `
 			leader/deploys/child.go leader/deploys/hold.go:digestOfTree
@@ -81,7 +81,7 @@ func trustedPaths() map[string]string {
 			internal/diskspace/remove.go
 			store store/etcd/... cluster events logs registry cloudfoundry/packages.go:receiveBits
 			cells/logship cells/shim cells/volume_files.go cells/agent/record_store.go cells/agent/secrets.go cells/agent/newer_data.go
-			apply/build_services.go:buildFromSource leader/deploys/sandbox.go node/replica/state
+			apply/images/services.go:buildFromSource leader/deploys/sandbox.go node/replica/state
 			node/replica/quorum cells/lease
 			cells/containerd/blobs.go cells/containerd/bundled.go cells/containerd/unbundled.go cells/containerd/containerd.go
 			cells/containerd/server.go cells/containerd/shim_pool.go cells/containerd/orphan_shims.go cells/containerd/snapshotter.go

@@ -11,6 +11,12 @@ import (
 	"lattice/app"
 	"lattice/app/human"
 	"lattice/apply"
+	"lattice/apply/await"
+	"lattice/apply/execute"
+	"lattice/apply/plan"
+	"lattice/apply/prepare"
+	"lattice/apply/source"
+	"lattice/apply/watch"
 	"lattice/cli/cmdutil"
 )
 
@@ -94,7 +100,7 @@ settings; those that you leave out are kept. 'repository' shows the state, and s
 			return err
 		}
 
-		d, err := a.prepare(cmd.Context(), apply.Options{Prune: a.prune, Reset: a.reset, Preview: dry, Images: apply.ImageOptions{Build: true}})
+		d, err := a.prepare(cmd.Context(), plan.Options{Prune: a.prune, Reset: a.reset, Preview: dry, Images: plan.ImageOptions{Build: true}})
 		if err != nil {
 			return err
 		}
@@ -102,14 +108,14 @@ settings; those that you leave out are kept. 'repository' shows the state, and s
 			return a.dryRun(cmd.Context(), d)
 		}
 
-		ran, err := a.engine.Run(cmd.Context(), d)
+		ran, err := execute.New(a.engine).Run(cmd.Context(), d)
 		if !ran {
 			return err
 		}
 
 		explainProject(st, d.Steps)
 		if *a.out != cmdutil.AsTable {
-			return cmp.Or(a.out.Encode(st.Out, append([]apply.Step{}, d.Steps...)), err)
+			return cmp.Or(a.out.Encode(st.Out, append([]plan.Step{}, d.Steps...)), err)
 		}
 		return err
 	}
@@ -126,12 +132,13 @@ type applyCmd struct {
 	force bool
 	out   *cmdutil.Format
 
-	rehearse *bool         // see apply.Engine
-	engine   *apply.Engine // set by prepare
+	rehearse *bool          // see apply.Env
+	engine   *apply.Env     // set by prepare
+	watch    *watch.Session // set by prepare, with the option Watch
 }
 
 // prepare loads the files and plans their deployment.
-func (a *applyCmd) prepare(ctx context.Context, o apply.Options) (*apply.Deployment, error) {
+func (a *applyCmd) prepare(ctx context.Context, o plan.Options) (*plan.Deployment, error) {
 	files, err := a.files.load(ctx, a.st)
 	if err != nil {
 		return nil, err
@@ -140,7 +147,7 @@ func (a *applyCmd) prepare(ctx context.Context, o apply.Options) (*apply.Deploym
 }
 
 // plan connects to the brain, and plans the deployment of files.
-func (a *applyCmd) plan(ctx context.Context, files *apply.Files, o apply.Options) (*apply.Deployment, error) {
+func (a *applyCmd) plan(ctx context.Context, files *source.Files, o plan.Options) (*plan.Deployment, error) {
 	b, err := a.files.client()
 	if err != nil {
 		return nil, err
@@ -156,27 +163,32 @@ func (a *applyCmd) plan(ctx context.Context, files *apply.Files, o apply.Options
 
 	isDeploy := !o.Preview && !o.DepsOnly
 	if isDeploy {
-		if _, err := a.engine.Reserve(ctx, files); err != nil { // it ends with the deploy, or with the command
+		if _, err := prepare.Reserve(ctx, a.engine, files); err != nil { // it ends with the deploy, or with the command
 			return nil, err
 		}
 	}
-	return a.engine.Prepare(ctx, files, o)
+	if !o.Watch {
+		return prepare.Files(ctx, a.engine, files, o)
+	}
+	d, session, err := watch.Prepare(ctx, a.engine, files, o)
+	a.watch = session
+	return d, err
 }
 
 // dryRun prints what would happen.
-func (a *applyCmd) dryRun(ctx context.Context, d *apply.Deployment) error {
+func (a *applyCmd) dryRun(ctx context.Context, d *plan.Deployment) error {
 	type rehearsed struct {
-		apply.Step
+		plan.Step
 		Rehearsal *app.DryRun `json:"rehearsal,omitempty"`
 	}
 	all := []rehearsed{}
-	if _, err := a.engine.PreviewLogDrains(ctx, d); err != nil {
+	if _, err := execute.PreviewLogDrains(ctx, a.engine, d); err != nil {
 		return err
 	}
 
 	var refused error
 	for _, s := range d.Steps {
-		r, err := a.engine.DryRun(ctx, s)
+		r, err := execute.DryRun(ctx, a.engine, s)
 		if err != nil {
 			return err
 		}
@@ -191,7 +203,7 @@ func (a *applyCmd) dryRun(ctx context.Context, d *apply.Deployment) error {
 		if *a.out == cmdutil.AsTable && !a.st.Quiet {
 			writeDryRun(a.st.Out, *r)
 		}
-		refused = cmp.Or(apply.CheckRoom(*r), refused)
+		refused = cmp.Or(await.CheckRoom(*r), refused)
 	}
 
 	if *a.out != cmdutil.AsTable {
@@ -201,10 +213,10 @@ func (a *applyCmd) dryRun(ctx context.Context, d *apply.Deployment) error {
 }
 
 // explainProject tells the user how to call new apps by their short names.
-func explainProject(st *cmdutil.Streams, steps []apply.Step) {
+func explainProject(st *cmdutil.Streams, steps []plan.Step) {
 	for _, s := range steps {
 		name, project := app.SplitName(s.App)
-		if s.Action == apply.Create && s.Stored.Name != "" && st.FullName(name) != s.App {
+		if s.Action == plan.Create && s.Stored.Name != "" && st.FullName(name) != s.App {
 			st.Info("'%[1]s --project %[2]s' finds %[3]s without .%[2]s, and '%[1]s target --project %[2]s' remembers the project.",
 				st.Program, project, name)
 			return
@@ -213,23 +225,23 @@ func explainProject(st *cmdutil.Streams, steps []apply.Step) {
 }
 
 // writeStep prints the planned effect of a step. With --quiet, only the name of a changed app is printed.
-func writeStep(st *cmdutil.Streams, s apply.Step) {
+func writeStep(st *cmdutil.Streams, s plan.Step) {
 	w := st.Out
 	if st.Quiet {
-		if s.Action != apply.Keep {
+		if s.Action != plan.Keep {
 			fmt.Fprintln(w, s.App)
 		}
 		return
 	}
 
 	switch s.Action {
-	case apply.Create:
+	case plan.Create:
 		fmt.Fprintf(w, "%s would be %s: %s of %s\n", w.Paint(cmdutil.Bold, s.App), w.Paint(cmdutil.Green, "created"),
 			human.Instances(s.Want.Instances), s.Want.Image)
-	case apply.Update:
+	case plan.Update:
 		fmt.Fprintf(w, "%s would %s:\n", w.Paint(cmdutil.Bold, s.App), w.Paint(cmdutil.Yellow, "change"))
 		changesTable(s.Changes).Write(w)
-	case apply.Remove:
+	case plan.Remove:
 		fmt.Fprintf(w, "%s would be %s\n", w.Paint(cmdutil.Bold, s.App), w.Paint(cmdutil.Red, "removed"))
 	default:
 		fmt.Fprintf(w, "%s is up to date\n", w.Paint(cmdutil.Bold, s.App))

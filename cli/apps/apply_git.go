@@ -15,7 +15,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
-	"lattice/apply"
+	"lattice/apply/plan"
 	"lattice/cli/cmdutil"
 )
 
@@ -228,9 +228,9 @@ func planNewSource(ctx context.Context, c *client.Client, old, want app.Reposito
 }
 
 // removedBy returns the apps that a deploy would remove.
-func removedBy(plan app.DeployPlan) (names []string) {
-	for _, s := range plan.Steps {
-		if apply.Action(s.Action) == apply.Remove {
+func removedBy(planned app.DeployPlan) (names []string) {
+	for _, s := range planned.Steps {
+		if plan.Action(s.Action) == plan.Remove {
 			names = append(names, s.App)
 		}
 	}
@@ -239,26 +239,26 @@ func removedBy(plan app.DeployPlan) (names []string) {
 
 // planRepository prints what the first deploy of a repository would do.
 func (a *applyCmd) planRepository(ctx context.Context, c *client.Client, r app.Repository) error {
-	plan, err := c.PlanRepository(ctx, r)
+	planned, err := c.PlanRepository(ctx, r)
 	if err != nil {
 		return err
 	}
 
 	var failed error
-	if plan.Error != "" {
-		failed = cmdutil.Fail(cmdutil.ExitCommand, errors.New(plan.Error))
+	if planned.Error != "" {
+		failed = cmdutil.Fail(cmdutil.ExitCommand, errors.New(planned.Error))
 	}
 	if *a.out != cmdutil.AsTable {
-		return cmp.Or(a.out.Encode(a.st.Out, plan), failed)
+		return cmp.Or(a.out.Encode(a.st.Out, planned), failed)
 	}
 
-	for _, w := range plan.Warnings {
+	for _, w := range planned.Warnings {
 		a.st.Warn("%s", w)
 	}
 
-	for _, s := range plan.Steps {
-		step := apply.Step{App: s.App, Action: apply.Action(s.Action), Changes: s.Changes}
-		if step.Action == apply.Create && !a.st.Quiet { // the plan has no number of instances
+	for _, s := range planned.Steps {
+		step := plan.Step{App: s.App, Action: plan.Action(s.Action), Changes: s.Changes}
+		if step.Action == plan.Create && !a.st.Quiet { // the plan has no number of instances
 			fmt.Fprintf(a.st.Out, "%s would be %s from %s\n", a.st.Out.Paint(cmdutil.Bold, s.App), a.st.Out.Paint(cmdutil.Green, "created"), s.Image)
 		} else {
 			writeStep(a.st, step)

@@ -13,7 +13,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
-	"lattice/apply"
+	"lattice/apply/source"
 	"lattice/apply/template"
 	"lattice/cli/cmdutil"
 	"lattice/internal/printable"
@@ -189,7 +189,7 @@ func (t *templateCmd) save(details app.TemplateDetails) error {
 	if err := template.WriteDirectory(t.dir, details.Files); err != nil {
 		return err
 	}
-	tree, err := apply.OpenWorkTree(t.dir, writtenDirectories)
+	tree, err := source.OpenWorkTree(t.dir, writtenDirectories)
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lattice/apply"
+	"lattice/apply/source"
 	"lattice/cli/cmdutil"
 )
 
@@ -195,7 +196,7 @@ func ComposeArgs(args []string) []string {
 }
 
 // source returns where the project's files are. The services, which the command names, must be in them.
-func (c *composeCmd) source(services ...string) apply.Source {
+func (c *composeCmd) source(services ...string) source.Source {
 	src := c.files.source(c.st)
 	src.Services = services
 	return src
@@ -203,8 +204,8 @@ func (c *composeCmd) source(services ...string) apply.Source {
 
 // open returns the project and an engine, for commands that create no containers. services are the services named in
 // the command.
-func (c *composeCmd) open(ctx context.Context, services ...string) (apply.ComposeProject, *apply.Engine, error) {
-	p, err := apply.OpenProject(ctx, c.source(services...))
+func (c *composeCmd) open(ctx context.Context, services ...string) (source.ComposeProject, *apply.Env, error) {
+	p, err := source.OpenProject(ctx, c.source(services...))
 	if err != nil {
 		return p, nil, err
 	}
@@ -213,6 +214,6 @@ func (c *composeCmd) open(ctx context.Context, services ...string) (apply.Compos
 	if err != nil {
 		return p, e, err
 	}
-	err = e.CheckComposeTarget(ctx, p)
+	err = source.CheckComposeTarget(ctx, e, p)
 	return p, e, err
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lattice/app/sessions"
+	"lattice/apply/inspect"
 	"lattice/cli/cmdutil"
 )
 
@@ -55,7 +56,7 @@ service also has tty, Ctrl-P and then Ctrl-Q disconnect and leave it running.`,
 			return err
 		}
 
-		in, err := e.RunningContainer(cmd.Context(), p, args[0], *number)
+		in, err := inspect.RunningContainer(cmd.Context(), e, p, args[0], *number)
 		if err != nil {
 			return err
 		}

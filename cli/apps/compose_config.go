@@ -11,8 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lattice/apply"
 	"lattice/apply/compose"
+	"lattice/apply/images"
+	"lattice/apply/source"
 	"lattice/cli/cmdutil"
 )
 
@@ -58,7 +59,7 @@ Lattice would refuse; 'compose up --dry-run' does.`,
 		o.NoInterpolate = o.NoInterpolate || *variables
 		o.AllResources = c.allResources
 
-		config, err := apply.LoadConfig(cmd.Context(), c.source(), o)
+		config, err := source.LoadConfig(cmd.Context(), c.source(), o)
 		if err != nil {
 			return err
 		}
@@ -84,7 +85,7 @@ Lattice would refuse; 'compose up --dry-run' does.`,
 			if err != nil {
 				return err
 			}
-			err = config.PinImages(*lock, func(image string) (string, error) { return e.ResolveImage(cmd.Context(), p.Name, image) })
+			err = config.PinImages(*lock, func(image string) (string, error) { return images.Resolve(cmd.Context(), e, p.Name, image) })
 			if err != nil {
 				return err
 			}

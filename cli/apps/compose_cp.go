@@ -11,6 +11,7 @@ import (
 
 	"lattice/app/sessions"
 	"lattice/apply"
+	"lattice/apply/inspect"
 	"lattice/cli/cmdutil"
 )
 
@@ -84,14 +85,14 @@ func (k *composeCopy) run(cmd *cobra.Command, args []string) error {
 }
 
 // containers returns the service's containers that the flags choose. There is at least one.
-func (k *composeCopy) containers(ctx context.Context, service string) (*apply.Engine, []apply.ServiceContainer, error) {
+func (k *composeCopy) containers(ctx context.Context, service string) (*apply.Env, []inspect.ServiceContainer, error) {
 	p, e, err := k.open(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 
-	all, err := e.ServiceContainers(ctx, p, service)
-	all = slices.DeleteFunc(all, func(c apply.ServiceContainer) bool {
+	all, err := inspect.ServiceContainers(ctx, e, p, service)
+	all = slices.DeleteFunc(all, func(c inspect.ServiceContainer) bool {
 		return (c.App.Origin.OneOff && (!k.all || *k.number != 0)) || (*k.number != 0 && c.Instance.Index != *k.number-1)
 	})
 	if err == nil && len(all) == 0 {
@@ -100,7 +101,7 @@ func (k *composeCopy) containers(ctx context.Context, service string) (*apply.En
 	return e, all, err
 }
 
-func (k *composeCopy) report(c apply.ServiceContainer, args []string, err error) error {
+func (k *composeCopy) report(c inspect.ServiceContainer, args []string, err error) error {
 	if err == nil {
 		k.st.Info(" %s Copied %s to %s", c.Name(), args[0], args[1])
 	}

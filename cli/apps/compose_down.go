@@ -6,13 +6,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"lattice/app"
-	"lattice/apply"
 	"lattice/apply/compose"
+	"lattice/apply/control"
+	"lattice/apply/images"
 	"lattice/cli/cmdutil"
 )
 
 func (c *composeCmd) down() *cobra.Command {
-	var o apply.DownOptions
+	var o control.DownOptions
 	cmd := &cobra.Command{
 		Use:   "down [SERVICE…]",
 		Short: "Stop and remove the services",
@@ -56,10 +57,10 @@ volume that another service still has.`,
 			o.Orphans = compose.IsTrue(env["COMPOSE_REMOVE_ORPHANS"])
 		}
 
-		if err := e.Down(cmd.Context(), p, o); err != nil || *rmi == "" || c.dryRun {
+		if err := control.Down(cmd.Context(), e, p, o); err != nil || *rmi == "" || c.dryRun {
 			return err
 		}
-		return e.RemoveImages(cmd.Context(), p, services, apply.RemoveImagesOptions{All: *rmi == "all", Orphans: o.Orphans})
+		return images.Remove(cmd.Context(), e, p, services, images.RemoveOptions{All: *rmi == "all", Orphans: o.Orphans})
 	}
 	return cmd
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lattice/apply"
+	"lattice/apply/inspect"
 )
 
 func (c *composeCmd) events() *cobra.Command {
@@ -36,7 +36,7 @@ func (c *composeCmd) events() *cobra.Command {
 			return err
 		}
 
-		return e.Events(cmd.Context(), p, only, since, until, func(ev apply.ContainerEvent) error {
+		return inspect.Events(cmd.Context(), e, p, only, since, until, func(ev inspect.ContainerEvent) error {
 			if *asJSON {
 				return json.NewEncoder(c.st.Out).Encode(ev)
 			}

@@ -16,6 +16,8 @@ import (
 	"lattice/app"
 	"lattice/app/sessions"
 	"lattice/apply"
+	"lattice/apply/inspect"
+	"lattice/apply/source"
 	"lattice/cli/cmdutil"
 )
 
@@ -55,7 +57,7 @@ func (c *composeCmd) exec() *cobra.Command {
 			return cmdutil.UsageError(cmd, "%w", err)
 		}
 
-		in, err := e.RunningContainer(cmd.Context(), p, args[0], *number)
+		in, err := inspect.RunningContainer(cmd.Context(), e, p, args[0], *number)
 		if err != nil {
 			return err
 		}
@@ -92,7 +94,7 @@ func (c *composeCmd) passExitCode(err error, wanted bool) error {
 }
 
 // withValues fills in variables that have no value from the project's environment, and drops any that aren't set there.
-func withValues(env []string, p apply.ComposeProject) (all []string) {
+func withValues(env []string, p source.ComposeProject) (all []string) {
 	for _, v := range env {
 		value, ok := os.LookupEnv(v)
 		if !ok && p.Files != nil {
@@ -108,7 +110,7 @@ func withValues(env []string, p apply.ComposeProject) (all []string) {
 	return all
 }
 
-func targetOf(e *apply.Engine, in app.Instance) execTarget {
+func targetOf(e *apply.Env, in app.Instance) execTarget {
 	return execTarget{brain: e.Brain, name: in.App, index: in.Index}
 }
 
@@ -176,7 +178,7 @@ func (c *composeCmd) top() *cobra.Command {
 				return err
 			}
 
-			rows, err := e.Top(cmd.Context(), p, services)
+			rows, err := inspect.Top(cmd.Context(), e, p, services)
 			if len(rows) == 0 {
 				return err
 			}

@@ -16,12 +16,16 @@ import (
 
 	"lattice/app/human"
 	"lattice/apply"
+	"lattice/apply/images"
+	"lattice/apply/inspect"
+	"lattice/apply/plan"
+	"lattice/apply/source"
 	"lattice/cli/cmdutil"
 )
 
 // openFiles is open for commands that need the files, even if the project is named.
-func (c *composeCmd) openFiles(ctx context.Context, services []string) (apply.ComposeProject, *apply.Engine, error) {
-	p, err := apply.OpenFiles(ctx, c.source(services...))
+func (c *composeCmd) openFiles(ctx context.Context, services []string) (source.ComposeProject, *apply.Env, error) {
+	p, err := source.OpenFiles(ctx, c.source(services...))
 	if err != nil {
 		return p, nil, err
 	}
@@ -33,7 +37,7 @@ func (c *composeCmd) openFiles(ctx context.Context, services []string) (apply.Co
 }
 
 func (c *composeCmd) build() *cobra.Command {
-	var o apply.BuildOptions
+	var o images.BuildOptions
 	var args []string
 	cmd := &cobra.Command{
 		Use:   "build [SERVICE…]",
@@ -80,7 +84,7 @@ images until the next 'up'.`,
 		}
 
 		e.Progress = cmdutil.Progress{Streams: c.st, TaskStdout: true}
-		return e.BuildServices(cmd.Context(), p, o)
+		return images.BuildServices(cmd.Context(), e, p, o)
 	}
 	return cmd
 }
@@ -115,7 +119,7 @@ func otherBuildFlags(st *cmdutil.Streams, cmd *cobra.Command) (check func() erro
 }
 
 func (c *composeCmd) pull() *cobra.Command {
-	var o apply.PullOptions
+	var o images.PullOptions
 	cmd := &cobra.Command{
 		Use:   "pull [SERVICE…]",
 		Short: "Pull the images of the services",
@@ -144,13 +148,13 @@ it pulls again, and running services get them with the next 'up'.`,
 		}
 		o.Services = services
 		o.DryRun = c.dryRun
-		return e.PullServices(cmd.Context(), p, o)
+		return images.PullServices(cmd.Context(), e, p, o)
 	}
 	return cmd
 }
 
 func (c *composeCmd) push() *cobra.Command {
-	var o apply.PushOptions
+	var o images.PushOptions
 	var login cmdutil.LoginFlags
 	cmd := &cobra.Command{
 		Use:   "push [SERVICE…]",
@@ -187,7 +191,7 @@ and can only push to where the project's containers may connect.`,
 
 		o.Services = services
 		o.DryRun = c.dryRun
-		return e.PushServices(ctx, p, o)
+		return images.PushServices(ctx, e, p, o)
 	}
 	return cmd
 }
@@ -210,13 +214,13 @@ func (c *composeCmd) images() *cobra.Command {
 			return err
 		}
 
-		all, err := e.ContainerImages(cmd.Context(), p, services)
+		all, err := inspect.ContainerImages(cmd.Context(), e, p, services)
 		switch {
 		case err != nil:
 			return err
 		case *quiet:
 			for i, image := range all {
-				if image.ID != "" && !slices.ContainsFunc(all[:i], func(o apply.ContainerImage) bool { return o.ID == image.ID }) {
+				if image.ID != "" && !slices.ContainsFunc(all[:i], func(o inspect.ContainerImage) bool { return o.ID == image.ID }) {
 					fmt.Fprintln(c.st.Out, strings.TrimPrefix(image.ID, "sha256:"))
 				}
 			}
@@ -233,7 +237,7 @@ func (c *composeCmd) images() *cobra.Command {
 }
 
 // writeImages prints the table of 'docker compose images'.
-func writeImages(st *cmdutil.Streams, all []apply.ContainerImage) error {
+func writeImages(st *cmdutil.Streams, all []inspect.ContainerImage) error {
 	w := tabwriter.NewWriter(st.Out, 20, 1, 3, ' ', 0)
 	fmt.Fprintln(w, "CONTAINER\tREPOSITORY\tTAG\tPLATFORM\tIMAGE ID\tSIZE\tCREATED")
 	for _, i := range all {
@@ -248,7 +252,7 @@ func writeImages(st *cmdutil.Streams, all []apply.ContainerImage) error {
 }
 
 // imageFlags adds the options of 'up', 'create' and 'run' that concern images.
-func imageFlags(cmd *cobra.Command, o *apply.ImageOptions) {
+func imageFlags(cmd *cobra.Command, o *plan.ImageOptions) {
 	fl := cmd.Flags()
 	fl.BoolVar(&o.Build, "build", false, "build the images, even if the project has them")
 	fl.BoolVar(&o.NoBuild, "no-build", false, "don't build images, even if they are missing")

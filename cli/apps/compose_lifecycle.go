@@ -10,10 +10,14 @@ import (
 
 	"lattice/apply"
 	"lattice/apply/compose"
+	"lattice/apply/control"
+	"lattice/apply/execute"
+	"lattice/apply/plan"
+	"lattice/apply/source"
 )
 
 // An action carries out a command on the named services of a project.
-type action func(ctx context.Context, p apply.ComposeProject, e *apply.Engine, services []string) error
+type action func(ctx context.Context, p source.ComposeProject, e *apply.Env, services []string) error
 
 // onServices completes a command that takes names of services.
 func (c *composeCmd) onServices(cmd *cobra.Command, do action) *cobra.Command {
@@ -39,8 +43,8 @@ have no effect: 'up' applies them.`,
 
 	wait := cmd.Flags().Bool("wait", false, "return only when the services run, and are healthy if they have a check")
 	seconds := cmd.Flags().Int("wait-timeout", 0, "fail if that, or the wait for a dependency, takes more than `SECONDS`")
-	return c.onServices(cmd, func(ctx context.Context, p apply.ComposeProject, e *apply.Engine, services []string) error {
-		return e.Start(ctx, p, services, apply.UpOptions{AwaitHealth: *wait, WaitTimeout: time.Duration(max(0, *seconds)) * time.Second})
+	return c.onServices(cmd, func(ctx context.Context, p source.ComposeProject, e *apply.Env, services []string) error {
+		return execute.Start(ctx, e, p, services, plan.UpOptions{AwaitHealth: *wait, WaitTimeout: time.Duration(max(0, *seconds)) * time.Second})
 	})
 }
 
@@ -55,8 +59,8 @@ depend on them with 'restart: true'. Changes in the files have no effect: 'up' a
 
 	noDeps := cmd.Flags().Bool("no-deps", false, "don't restart dependent services")
 	timeout := stopTimeoutFlag(cmd)
-	return c.onServices(cmd, func(ctx context.Context, p apply.ComposeProject, e *apply.Engine, services []string) error {
-		return e.Restart(ctx, p, services, *noDeps, timeout())
+	return c.onServices(cmd, func(ctx context.Context, p source.ComposeProject, e *apply.Env, services []string) error {
+		return execute.Restart(ctx, e, p, services, *noDeps, timeout())
 	})
 }
 
@@ -70,8 +74,8 @@ cell, and 'start' starts them again.`,
 	}
 
 	timeout := stopTimeoutFlag(cmd)
-	return c.onServices(cmd, func(ctx context.Context, p apply.ComposeProject, e *apply.Engine, services []string) error {
-		return e.StopProject(ctx, p, services, timeout())
+	return c.onServices(cmd, func(ctx context.Context, p source.ComposeProject, e *apply.Env, services []string) error {
+		return control.StopProject(ctx, e, p, services, timeout())
 	})
 }
 
@@ -86,11 +90,11 @@ their restart policy says.`,
 
 	signal := cmd.Flags().StringP("signal", "s", "SIGKILL", "send `SIGNAL`, by its name or number")
 	orphans := cmd.Flags().Bool("remove-orphans", false, "also send it to services that are no longer in the files")
-	return c.onServices(cmd, func(ctx context.Context, p apply.ComposeProject, e *apply.Engine, services []string) error {
+	return c.onServices(cmd, func(ctx context.Context, p source.ComposeProject, e *apply.Env, services []string) error {
 		if p.Files != nil && !cmd.Flags().Changed("remove-orphans") {
 			*orphans = compose.IsTrue(p.Files.Env["COMPOSE_REMOVE_ORPHANS"])
 		}
-		found, err := e.Kill(ctx, p, services, *signal, *orphans)
+		found, err := control.Kill(ctx, e, p, services, *signal, *orphans)
 		if err == nil && !found {
 			c.st.Info("No container to kill")
 		}
@@ -104,8 +108,8 @@ func (c *composeCmd) pause() *cobra.Command {
 		Short:   "Freeze the processes of services",
 		Long:    "Freeze the processes of services until 'unpause'. They keep their memory, and connections to them wait.",
 		Example: c.st.Program + " compose pause worker",
-	}, func(ctx context.Context, p apply.ComposeProject, e *apply.Engine, services []string) error {
-		return e.Pause(ctx, p, services, true)
+	}, func(ctx context.Context, p source.ComposeProject, e *apply.Env, services []string) error {
+		return control.Pause(ctx, e, p, services, true)
 	})
 }
 
@@ -115,8 +119,8 @@ func (c *composeCmd) unpause() *cobra.Command {
 		Short:   "Resume paused services",
 		Long:    "Resume the processes of paused services where they left off.",
 		Example: c.st.Program + " compose unpause worker",
-	}, func(ctx context.Context, p apply.ComposeProject, e *apply.Engine, services []string) error {
-		return e.Pause(ctx, p, services, false)
+	}, func(ctx context.Context, p source.ComposeProject, e *apply.Env, services []string) error {
+		return control.Pause(ctx, e, p, services, false)
 	})
 }
 
@@ -135,14 +139,14 @@ always kept. Anonymous ones are kept unless --volumes is given, but no new conta
 	cmd.Flags().BoolP("all", "a", false, "no effect")
 	cmd.Flags().Lookup("all").Hidden = true
 
-	return c.onServices(cmd, func(ctx context.Context, p apply.ComposeProject, e *apply.Engine, services []string) error {
+	return c.onServices(cmd, func(ctx context.Context, p source.ComposeProject, e *apply.Env, services []string) error {
 		if *stop {
-			if err := e.StopProject(ctx, p, services, nil); err != nil {
+			if err := control.StopProject(ctx, e, p, services, nil); err != nil {
 				return err
 			}
 		}
 
-		stopped, err := e.Removable(ctx, p, services)
+		stopped, err := control.Removable(ctx, e, p, services)
 		if err != nil {
 			return err
 		}
@@ -162,6 +166,6 @@ always kept. Anonymous ones are kept unless --volumes is given, but no new conta
 		if !*force && !c.st.Confirm("Are you sure?") {
 			return nil
 		}
-		return e.RemoveServices(ctx, stopped, nil, *volumes)
+		return control.RemoveServices(ctx, e, stopped, nil, *volumes)
 	})
 }

@@ -12,12 +12,12 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
-	"lattice/apply"
+	"lattice/apply/inspect"
 	"lattice/cli/cmdutil"
 )
 
 func (c *composeCmd) logs() *cobra.Command {
-	var o apply.LogOptions
+	var o inspect.LogOptions
 	var style logStyle
 	cmd := &cobra.Command{
 		Use:   "logs [SERVICE…]",
@@ -56,7 +56,7 @@ func (c *composeCmd) logs() *cobra.Command {
 			return err
 		}
 
-		apps, _, err := e.Services(cmd.Context(), p, only, false)
+		apps, _, err := inspect.Services(cmd.Context(), e, p, only, false)
 		if err != nil {
 			return err
 		}
@@ -66,13 +66,13 @@ func (c *composeCmd) logs() *cobra.Command {
 		apps = slices.DeleteFunc(apps, func(s app.Status) bool { return !o.Shows(&s.App) })
 		o.Line = c.logPrinter(apps, style)
 		o.Exited = c.printExit
-		return e.Logs(cmd.Context(), apps, o)
+		return inspect.Logs(cmd.Context(), e, apps, o)
 	}
 	return cmd
 }
 
 // printExit says that the process of a container has ended.
-func (c *composeCmd) printExit(in apply.Container) {
+func (c *composeCmd) printExit(in inspect.Container) {
 	again := " (restarting)"
 	if in.State == app.Completed {
 		again = ""
@@ -114,7 +114,7 @@ var serviceColors = []cmdutil.Style{cmdutil.Cyan, cmdutil.Yellow, cmdutil.Green,
 
 // logPrinter returns a function that prints a service's log line as Docker Compose does. The function isn't safe for
 // concurrent use.
-func (c *composeCmd) logPrinter(services []app.Status, style logStyle) func(apply.Container, app.LogLine) error {
+func (c *composeCmd) logPrinter(services []app.Status, style logStyle) func(inspect.Container, app.LogLine) error {
 	width := 0
 	colors := map[string]cmdutil.Style{}
 	makeRoom := func(service, name string) {
@@ -124,12 +124,12 @@ func (c *composeCmd) logPrinter(services []app.Status, style logStyle) func(appl
 		}
 	}
 	for _, s := range services {
-		last := apply.Container{Service: &s.App, Instance: app.Instance{Index: max(0, s.App.Instances-1)}}
+		last := inspect.Container{Service: &s.App, Instance: app.Instance{Index: max(0, s.App.Instances-1)}}
 		makeRoom(s.App.Name, last.ShortName())
 	}
 
 	begun := map[string]string{} // by process and stream: the parts of a long line so far
-	return func(in apply.Container, l app.LogLine) error {
+	return func(in inspect.Container, l app.LogLine) error {
 		key := l.GUID + string(l.Stream)
 		text := begun[key] + l.Text
 		delete(begun, key)

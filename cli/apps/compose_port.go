@@ -10,11 +10,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"lattice/app"
-	"lattice/apply"
+	"lattice/apply/inspect"
 )
 
 func (c *composeCmd) port() *cobra.Command {
-	var ask apply.ComposePort
+	var ask inspect.ComposePort
 	var protocol string
 	cmd := &cobra.Command{
 		Use:   "port SERVICE PRIVATE_PORT",
@@ -45,7 +45,7 @@ func (c *composeCmd) port() *cobra.Command {
 			return err
 		}
 
-		found, err := e.PublishedPort(cmd.Context(), p, ask)
+		found, err := inspect.PublishedPort(cmd.Context(), e, p, ask)
 		if err == nil {
 			fmt.Fprintf(c.st.Out, "%v:%d\n", cmp.Or(found.Address, netip.IPv4Unspecified()), found.External)
 		}

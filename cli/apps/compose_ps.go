@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lattice/app"
-	"lattice/apply"
+	"lattice/apply/inspect"
 	"lattice/cli/cmdutil"
 )
 
@@ -55,14 +55,14 @@ func (c *composeCmd) ps() *cobra.Command {
 		}
 
 		if *former != cmdutil.AsTable {
-			apps, tasks, err := e.Services(cmd.Context(), p, only, true)
+			apps, tasks, err := inspect.Services(cmd.Context(), e, p, only, true)
 			if err != nil {
 				return err
 			}
 			return former.Encode(c.st.Out, map[string]any{"apps": hideAllEnv(apps), "tasks": append([]app.Task{}, tasks...)})
 		}
 
-		apps, _, err := e.Services(cmd.Context(), p, nil, true)
+		apps, _, err := inspect.Services(cmd.Context(), e, p, nil, true)
 		if err != nil {
 			return err
 		}
@@ -74,7 +74,7 @@ func (c *composeCmd) ps() *cobra.Command {
 
 		var rows []containerRow
 		var ids, services []string
-		for _, in := range apply.Containers(apps) {
+		for _, in := range inspect.Containers(apps) {
 			service := in.Service.ServiceName() // which a container of 'run' has, too
 			if (len(only) > 0 && !slices.Contains(only, service)) || (!*orphans && !p.Has(p.AppName(service))) {
 				continue
@@ -135,7 +135,7 @@ type publisher struct {
 	Protocol                  string
 }
 
-func newContainerRow(in apply.Container, url string, whole bool) containerRow {
+func newContainerRow(in inspect.Container, url string, whole bool) containerRow {
 	a := in.Service
 	now := time.Now()
 	created := cmp.Or(in.CreatedAt, in.Since)
@@ -198,7 +198,7 @@ func shortID(id string, whole bool) string {
 }
 
 // containerLabels returns the service's labels, and those that Docker Compose would add.
-func containerLabels(in apply.Container) map[string]string {
+func containerLabels(in inspect.Container) map[string]string {
 	a := in.Service
 	_, dir, _ := strings.Cut(a.AppliedFrom, ":")
 	labels := map[string]string{
@@ -299,8 +299,8 @@ func (c *composeCmd) ls() *cobra.Command {
 			return fmt.Errorf("list the services: %w", err)
 		}
 
-		unwanted := func(p apply.ProjectSummary) bool { return !wanted.MatchString(p.Name) }
-		projects := slices.DeleteFunc(apply.SummarizeProjects(apps, *all), unwanted)
+		unwanted := func(p inspect.ProjectSummary) bool { return !wanted.MatchString(p.Name) }
+		projects := slices.DeleteFunc(inspect.SummarizeProjects(apps, *all), unwanted)
 		switch {
 		case c.st.Quiet:
 			return writeRows(c.st, "{{.Name}}", "", projects)
@@ -337,7 +337,7 @@ func (c *composeCmd) volumes() *cobra.Command {
 			return err
 		}
 
-		volumes, err := e.Volumes(cmd.Context(), p, only)
+		volumes, err := inspect.Volumes(cmd.Context(), e, p, only)
 		if err != nil {
 			return err
 		}

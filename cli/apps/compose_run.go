@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lattice/apply"
 	"lattice/apply/compose"
+	"lattice/apply/execute"
 	"lattice/cli/cmdutil"
 )
 
@@ -18,7 +18,7 @@ import (
 type composeRun struct {
 	upCmd
 	override compose.Override
-	oneOff   apply.OneOff
+	oneOff   execute.OneOff
 	streams  *streamFlags
 }
 
@@ -81,7 +81,7 @@ func (r *composeRun) run(cmd *cobra.Command, args []string) (err error) {
 	}
 
 	ctx := cmd.Context()
-	in, err := e.RunOneOff(ctx, d, r.oneOff)
+	in, err := execute.New(e).RunOneOff(ctx, d, r.oneOff)
 	if err != nil || r.dryRun {
 		return err
 	}
@@ -93,7 +93,7 @@ func (r *composeRun) run(cmd *cobra.Command, args []string) (err error) {
 	a := attachment{tty: r.override.TTY, input: r.override.StdinOpen, signals: true, keys: defaultDetachKeys}
 	err = a.run(ctx, r.st, targetOf(e, in))
 	if _, exited := errors.AsType[RemoteExitCode](err); exited || err == nil {
-		return cmp.Or(e.AwaitOneOff(context.WithoutCancel(ctx), in.App), err)
+		return cmp.Or(execute.AwaitOneOff(context.WithoutCancel(ctx), e, in.App), err)
 	}
 	if errors.Is(err, errDetached) {
 		return nil

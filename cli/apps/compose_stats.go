@@ -8,7 +8,7 @@ import (
 	"github.com/docker/go-units"
 	"github.com/spf13/cobra"
 
-	"lattice/apply"
+	"lattice/apply/inspect"
 	"lattice/cli/cmdutil"
 	"lattice/internal/backoff"
 )
@@ -28,7 +28,7 @@ type statsRow struct {
 
 // newStatsRow returns the usage of a container. A container without a limit can use cellMB, the MiB that the cell has
 // for apps.
-func newStatsRow(in apply.Container, cellMB int, whole bool) statsRow {
+func newStatsRow(in inspect.Container, cellMB int, whole bool) statsRow {
 	const unmeasured = "--" // as Docker prints it
 	limit, percent := float64(cellMB)*units.MiB, 0.0
 	if in.MemoryMB > 0 {
@@ -81,13 +81,13 @@ func (c *composeCmd) stats() *cobra.Command {
 		}
 
 		for {
-			apps, _, err := e.Services(ctx, p, only, true)
+			apps, _, err := inspect.Services(ctx, e, p, only, true)
 			if err != nil {
 				return err
 			}
 
 			var rows []statsRow
-			for _, in := range apply.Containers(apps) {
+			for _, in := range inspect.Containers(apps) {
 				if *all || in.IsUp() {
 					rows = append(rows, newStatsRow(in, memory[in.Cell], *whole))
 				}

@@ -17,21 +17,28 @@ import (
 	"lattice/app"
 	"lattice/apply"
 	"lattice/apply/compose"
+	"lattice/apply/control"
+	"lattice/apply/execute"
+	"lattice/apply/inspect"
+	"lattice/apply/plan"
+	"lattice/apply/source"
+	"lattice/apply/watch"
 	"lattice/cli/cmdutil"
 )
 
 // An upCmd is one run of 'compose up', 'compose create' or 'compose scale'.
 type upCmd struct {
 	*composeCmd
-	options apply.Options
+	options plan.Options
 	scales  []string
 	yes     bool
+	watch   *watch.Session // set by prepare, with the option Watch
 
 	// Only for up:
 	detach      bool
 	rehearse    *bool
 	waitSeconds int
-	attachment  apply.Attachment
+	attachment  execute.Attachment
 	logs        logStyle
 }
 
@@ -72,7 +79,7 @@ Without --detach, show their output until they have ended, or until Ctrl-C stops
 		if !u.detach && !u.options.AwaitHealth && !u.options.NoStart {
 			return u.attach(cmd.Context(), e, d)
 		}
-		return e.Up(cmd.Context(), d)
+		return execute.New(e).Up(cmd.Context(), d)
 	}
 	return cmd
 }
@@ -205,11 +212,11 @@ func (u *upCmd) upDetached(cmd *cobra.Command, services []string) error {
 	if err != nil {
 		return err
 	}
-	return e.Up(cmd.Context(), d)
+	return execute.New(e).Up(cmd.Context(), d)
 }
 
 // prepare loads the files, and plans the deployment of services.
-func (u *upCmd) prepare(cmd *cobra.Command, services []string) (*apply.Engine, *apply.Deployment, error) {
+func (u *upCmd) prepare(cmd *cobra.Command, services []string) (*apply.Env, *plan.Deployment, error) {
 	o := u.options
 	o.Services = services
 	o.Preview = u.dryRun
@@ -237,11 +244,12 @@ func (u *upCmd) prepare(cmd *cobra.Command, services []string) (*apply.Engine, *
 	a := applyCmd{st: u.st, force: u.yes, rehearse: u.rehearse, out: new(cmdutil.AsJSON)} // standard output belongs to the services
 	a.files.brain = u.files.brain
 	d, err := a.plan(cmd.Context(), files, o)
+	u.watch = a.watch
 	return a.engine, d, err
 }
 
 // attach carries out d in the foreground.
-func (u *upCmd) attach(ctx context.Context, e *apply.Engine, d *apply.Deployment) error {
+func (u *upCmd) attach(ctx context.Context, e *apply.Env, d *plan.Deployment) error {
 	a := u.attachment
 	shown, err := a.Shown(d)
 	if err != nil {
@@ -258,7 +266,7 @@ func (u *upCmd) attach(ctx context.Context, e *apply.Engine, d *apply.Deployment
 	for _, service := range shown {
 		services = append(services, app.Status{App: service})
 		for i := range service.Instances {
-			names = append(names, apply.Container{Service: &service, Instance: app.Instance{Index: i}}.ShortName())
+			names = append(names, inspect.Container{Service: &service, Instance: app.Instance{Index: i}}.ShortName())
 		}
 	}
 
@@ -270,11 +278,11 @@ func (u *upCmd) attach(ctx context.Context, e *apply.Engine, d *apply.Deployment
 	u.logs.SplitStreams = true
 	show := u.logPrinter(services, u.logs)
 	a.Line = func(l app.LogLine) error {
-		return show(apply.Container{Service: byName[l.App], Instance: app.Instance{Index: l.Index}}, l)
+		return show(inspect.Container{Service: byName[l.App], Instance: app.Instance{Index: l.Index}}, l)
 	}
-	a.Exited = func(in app.Instance, _ bool) { u.printExit(apply.Container{Service: byName[in.App], Instance: in}) }
+	a.Exited = func(in app.Instance, _ bool) { u.printExit(inspect.Container{Service: byName[in.App], Instance: in}) }
 	if u.options.Watch {
-		a.Meanwhile = func(ctx context.Context) error { return u.watchFiles(ctx, e, d) }
+		a.Meanwhile = u.watchFiles
 	}
 
 	var stop func()
@@ -288,7 +296,7 @@ func (u *upCmd) attach(ctx context.Context, e *apply.Engine, d *apply.Deployment
 	defer signal.Stop(hangup)
 
 	a.Leave = func() bool { signal.Stop(hangup); return len(hangup) > 0 } // Stop waits for a signal that is being delivered
-	code, err := e.UpAttached(ctx, d, a)
+	code, err := execute.New(e).UpAttached(ctx, d, a)
 	if err == nil && code != 0 {
 		return RemoteExitCode(code)
 	}
@@ -339,11 +347,11 @@ func (c *composeCmd) wait() *cobra.Command {
 			return err
 		}
 
-		code, err := e.Wait(cmd.Context(), p, services, func(in app.Instance) {
-			fmt.Fprintf(c.st.Out, "container %q exited with status code %d\n", in.ContainerID(), apply.ExitCode(in))
+		code, err := inspect.Wait(cmd.Context(), e, p, services, func(in app.Instance) {
+			fmt.Fprintf(c.st.Out, "container %q exited with status code %d\n", in.ContainerID(), inspect.ExitCode(in))
 		})
 		if err == nil && *down {
-			err = e.Down(cmd.Context(), apply.ComposeProject{Name: p.Name}, apply.DownOptions{Orphans: true})
+			err = control.Down(cmd.Context(), e, source.ComposeProject{Name: p.Name}, control.DownOptions{Orphans: true})
 		}
 		if code != 0 {
 			if err != nil {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lattice/apply"
+	"lattice/apply/execute"
 )
 
 func (c *composeCmd) watch() *cobra.Command {
@@ -31,17 +31,17 @@ files that a service has changed as well.`,
 		u.options.Images.Build, u.dryRun = true, *noUp
 		e, d, err := u.prepare(cmd, services)
 		if err == nil && !*noUp {
-			err = e.Up(cmd.Context(), d)
+			err = execute.New(e).Up(cmd.Context(), d)
 		}
 		if err != nil {
 			return err
 		}
-		return u.watchFiles(cmd.Context(), e, d)
+		return u.watchFiles(cmd.Context())
 	}
 	return cmd
 }
 
-// watchFiles follows the changes of the files that the services of d use, until ctx is done.
-func (u *upCmd) watchFiles(ctx context.Context, e *apply.Engine, d *apply.Deployment) error {
-	return e.Watch(ctx, d, func(line string) { fmt.Fprintln(u.st.Out, u.st.Out.Sanitize(line)) })
+// watchFiles follows the changes of the files that the prepared services use, until ctx is done.
+func (u *upCmd) watchFiles(ctx context.Context) error {
+	return u.watch.Run(ctx, func(line string) { fmt.Fprintln(u.st.Out, u.st.Out.Sanitize(line)) })
 }

@@ -12,7 +12,11 @@ import (
 	"lattice/app"
 	"lattice/app/human"
 	"lattice/app/redact"
-	"lattice/apply"
+	"lattice/apply/await"
+	"lattice/apply/execute"
+	"lattice/apply/inspect"
+	"lattice/apply/prepare"
+	"lattice/apply/source"
 	"lattice/cli/cmdutil"
 	"lattice/cli/images"
 )
@@ -110,7 +114,7 @@ directory, or -f with an app file. See also 'deploy' and 'apply'.`,
 			return cmdutil.AsSyntaxError(err)
 		}
 
-		c.files = apply.Uploads{Warn: st.Warn}
+		c.files = source.Uploads{Warn: st.Warn}
 		if err := c.files.Pack(&a, "."); err != nil {
 			return err
 		}
@@ -142,7 +146,7 @@ type createCmd struct {
 	brain  *client.Client
 	wait   cmdutil.WaitFlags
 	login  cmdutil.LoginFlags
-	files  apply.Uploads
+	files  source.Uploads
 	dryRun bool
 	out    cmdutil.Format
 }
@@ -157,7 +161,12 @@ func (c createCmd) createAll(ctx context.Context, files fileFlags) (err error) {
 		return err
 	}
 
-	apps, err := newEngine(c.st, c.brain, c.wait).PrepareCreate(ctx, d, c.dryRun)
+	e := newEngine(c.st, c.brain, c.wait)
+	planned, err := prepare.Creation(ctx, e, d, c.dryRun)
+	if err != nil {
+		return err
+	}
+	apps, err := execute.ProvideForCreation(ctx, e, planned, c.dryRun)
 	for i := 0; i < len(apps) && err == nil; i++ {
 		err = c.run(ctx, apps[i])
 	}
@@ -182,7 +191,7 @@ func (c createCmd) run(ctx context.Context, a app.App) error {
 	}
 
 	e := newEngine(c.st, c.brain, c.wait)
-	if err := e.Upload(ctx, &c.files, a); err != nil {
+	if err := source.Upload(ctx, e, &c.files, a); err != nil {
 		return fmt.Errorf("create %s: %w", name, err)
 	}
 
@@ -196,7 +205,7 @@ func (c createCmd) run(ctx context.Context, a app.App) error {
 		memory = ", " + cmdutil.LimitText(a.MemoryMB) + " memory each"
 	}
 	c.st.Info("Creating %s: %s of %s%s", a.Name, human.Instances(a.Instances), a.Image, memory)
-	c.st.Engine(c.brain).ReportPorts(ctx, a)
+	inspect.ReportPorts(ctx, c.st.Engine(c.brain), a)
 	noteImageVolumes(c.st, a)
 	noteOwnVolumes(c.st, a)
 	warnIfNoTagMatches(ctx, c.st, c.brain, a.Follow, a)
@@ -204,7 +213,7 @@ func (c createCmd) run(ctx context.Context, a app.App) error {
 		return printBegun(ctx, c.brain, a.Name, resultPrinter(c.st, c.out))
 	}
 
-	s, err := e.AwaitCreated(ctx, a)
+	s, err := await.Created(ctx, e, a)
 	if err != nil {
 		return err
 	}

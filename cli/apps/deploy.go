@@ -20,6 +20,7 @@ import (
 	"lattice/app"
 	"lattice/app/human"
 	"lattice/apply"
+	"lattice/apply/source"
 	"lattice/cli/cmdutil"
 )
 
@@ -78,7 +79,7 @@ func (d *deployCmd) run(ctx context.Context, dir string) error {
 		return err
 	}
 
-	upload := api.DeployUpload{Compose: apply.ComposeFilesIn(tree.Dir) != nil, Reset: d.reset, Rehearse: d.rehearse}
+	upload := api.DeployUpload{Compose: source.ComposeFilesIn(tree.Dir) != nil, Reset: d.reset, Rehearse: d.rehearse}
 	if upload.Name, err = d.chooseTarget(ctx, tree, upload.Compose); err != nil {
 		return err
 	}
@@ -122,7 +123,7 @@ func (d *deployCmd) warnOfStopped(ctx context.Context, release app.Deploy) {
 }
 
 // open returns a directory that has something to deploy.
-func (d *deployCmd) open(dir string) (*apply.WorkTree, error) {
+func (d *deployCmd) open(dir string) (*source.WorkTree, error) {
 	if info, err := os.Stat(dir); err != nil || !info.IsDir() {
 		return nil, &cmdutil.Failure{
 			Code: cmdutil.ExitFile,
@@ -132,7 +133,7 @@ func (d *deployCmd) open(dir string) (*apply.WorkTree, error) {
 		}
 	}
 
-	tree, err := apply.OpenWorkTree(dir, writtenDirectories)
+	tree, err := source.OpenWorkTree(dir, writtenDirectories)
 	if err == nil && !tree.HasSource() {
 		err = &cmdutil.Failure{
 			Code: cmdutil.ExitFile,
@@ -144,7 +145,7 @@ func (d *deployCmd) open(dir string) (*apply.WorkTree, error) {
 }
 
 // knownName returns the name and the project as which a directory was deployed before. Either may be "".
-func knownName(tree *apply.WorkTree) (name, project string) {
+func knownName(tree *source.WorkTree) (name, project string) {
 	target, _ := cmdutil.CurrentTarget() // the command has reported any error
 	if last := target.Deployed[tree.Dir]; last != "" {
 		return app.SplitName(last)
@@ -161,7 +162,7 @@ func knownName(tree *apply.WorkTree) (name, project string) {
 func defaultName(st *cmdutil.Streams, dir string) string {
 	src := new(fileFlags).source(st)
 	src.Dir, src.Project = dir, ""
-	name := cmp.Or(apply.ProjectIn(src), filepath.Base(dir))
+	name := cmp.Or(source.ProjectIn(src), filepath.Base(dir))
 	if app.IsProjectName(name) {
 		return name
 	}
@@ -169,7 +170,7 @@ func defaultName(st *cmdutil.Streams, dir string) string {
 }
 
 // chooseTarget returns api.DeployUpload.Name.
-func (d *deployCmd) chooseTarget(ctx context.Context, tree *apply.WorkTree, compose bool) (string, error) {
+func (d *deployCmd) chooseTarget(ctx context.Context, tree *source.WorkTree, compose bool) (string, error) {
 	name, project := knownName(tree)
 	if given, inProject, _ := strings.Cut(d.name, "."); given != "" && (given != name || inProject != "") {
 		name, project = given, inProject
@@ -242,7 +243,7 @@ func (d *deployCmd) confirmName(ctx context.Context, dir, name, project string) 
 	}
 }
 
-func (d *deployCmd) upload(ctx context.Context, tree *apply.WorkTree, r api.DeployUpload) (app.Deploy, error) {
+func (d *deployCmd) upload(ctx context.Context, tree *source.WorkTree, r api.DeployUpload) (app.Deploy, error) {
 	projects, err := d.brain.Projects(ctx)
 	project, _, _ := strings.Cut(r.Name, "/")
 	withheld, refusal := tree.WithholdParentsData(projects, project)

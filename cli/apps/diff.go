@@ -5,10 +5,11 @@ import (
 	"fmt"
 	"slices"
 
-	"lattice/apply"
-	"lattice/cli/cmdutil"
-
 	"github.com/spf13/cobra"
+
+	"lattice/apply/execute"
+	"lattice/apply/plan"
+	"lattice/cli/cmdutil"
 )
 
 func newDiff(st *cmdutil.Streams) *cobra.Command {
@@ -40,20 +41,20 @@ only has such settings has the action "keep".`,
 			return err
 		}
 
-		d, err := a.prepare(cmd.Context(), apply.Options{Prune: a.prune, Reset: a.reset, Preview: true})
+		d, err := a.prepare(cmd.Context(), plan.Options{Prune: a.prune, Reset: a.reset, Preview: true})
 		if err != nil {
 			return err
 		}
 
-		drains, err := a.engine.PreviewLogDrains(cmd.Context(), d)
+		drains, err := execute.PreviewLogDrains(cmd.Context(), a.engine, d)
 		if err != nil {
 			return err
 		}
 
-		changed := slices.DeleteFunc(slices.Clone(d.Steps), func(s apply.Step) bool { return s.Action == apply.Keep })
+		changed := slices.DeleteFunc(slices.Clone(d.Steps), func(s plan.Step) bool { return s.Action == plan.Keep })
 		listed := changed
 		if *a.out != cmdutil.AsTable {
-			listed = slices.DeleteFunc(slices.Clone(d.Steps), func(s apply.Step) bool { return s.Action == apply.Keep && len(s.ByHand) == 0 })
+			listed = slices.DeleteFunc(slices.Clone(d.Steps), func(s plan.Step) bool { return s.Action == plan.Keep && len(s.ByHand) == 0 })
 		}
 
 		none := "No differences."
@@ -64,7 +65,7 @@ only has such settings has the action "keep".`,
 			for _, s := range listed {
 				writeStep(st, s)
 			}
-		} else if err := cmdutil.PrintList(st, *a.out, listed, func(s apply.Step) string { return s.App }, nil, none); err != nil {
+		} else if err := cmdutil.PrintList(st, *a.out, listed, func(s plan.Step) string { return s.App }, nil, none); err != nil {
 			return err
 		}
 
@@ -80,7 +81,7 @@ only has such settings has the action "keep".`,
 }
 
 // writeByHand lists the settings made by hand that the steps keep.
-func writeByHand(st *cmdutil.Streams, steps []apply.Step) {
+func writeByHand(st *cmdutil.Streams, steps []plan.Step) {
 	for _, s := range steps {
 		if len(s.ByHand) == 0 {
 			continue

@@ -8,7 +8,7 @@ import (
 	"lattice/app"
 	"lattice/app/human"
 	"lattice/app/redact"
-	"lattice/apply"
+	"lattice/apply/await"
 	"lattice/cli/cmdutil"
 )
 
@@ -36,7 +36,7 @@ func printDryRun(st *cmdutil.Streams, as cmdutil.Format, r app.DryRun, changes .
 	} else {
 		writeDryRun(st.Out, r)
 	}
-	return apply.CheckRoom(r)
+	return await.CheckRoom(r)
 }
 
 func writeDryRun(w *cmdutil.Screen, r app.DryRun) {

@@ -16,6 +16,7 @@ import (
 	"lattice/app"
 	"lattice/apply"
 	"lattice/apply/compose"
+	"lattice/apply/source"
 	"lattice/cli/cmdutil"
 )
 
@@ -171,7 +172,7 @@ func changesVariables(st *cmdutil.Streams, cmd *cobra.Command, parse func([]stri
 		}
 
 		change.NoDeploy = *noDeploy
-		project := cmp.Or(st.Project, apply.ProjectIn(new(fileFlags).source(st)), st.CurrentProject(), app.DefaultProject)
+		project := cmp.Or(st.Project, source.ProjectIn(new(fileFlags).source(st)), st.CurrentProject(), app.DefaultProject)
 		releases, err := c.ChangeVariables(ctx, project, change)
 		if err != nil {
 			failure := &cmdutil.Failure{Code: cmdutil.ExitCode(err), Err: fmt.Errorf("change the variables of %s: %w", project, err)}

@@ -13,12 +13,13 @@ import (
 	"lattice/app"
 	"lattice/apply"
 	"lattice/apply/compose"
+	"lattice/apply/source"
 	"lattice/cli/cmdutil"
 )
 
 // fileFlags select the files that describe apps.
 type fileFlags struct {
-	apply.Source
+	source.Source
 	brain *client.Client // see client
 }
 
@@ -50,14 +51,14 @@ func (f *fileFlags) registerSet(cmd *cobra.Command) {
 
 // check fails if no file was given, and the working directory has no Compose file.
 func (f *fileFlags) check(cmd *cobra.Command) error {
-	if len(f.Paths) == 0 && apply.ComposeFilesIn(".") == nil {
+	if len(f.Paths) == 0 && source.ComposeFilesIn(".") == nil {
 		return cmdutil.UsageError(cmd, "%s needs -f FILE, or a compose.yaml in this directory", cmd.Name())
 	}
 	return nil
 }
 
 // source completes the flags with this process's environment, input and project.
-func (f *fileFlags) source(st *cmdutil.Streams) apply.Source {
+func (f *fileFlags) source(st *cmdutil.Streams) source.Source {
 	src := f.Source
 	src.Env = map[string]string{}
 	src.Stdin = st.In
@@ -68,13 +69,13 @@ func (f *fileFlags) source(st *cmdutil.Streams) apply.Source {
 		src.Env[name] = value
 	}
 
-	src.Directories = cmp.Or(src.Directories, apply.DirectoryMode(src.Env["LATTICE_DIRECTORIES"]), apply.AutoDirectories)
+	src.Directories = cmp.Or(src.Directories, source.DirectoryMode(src.Env["LATTICE_DIRECTORIES"]), source.AutoDirectories)
 	src.Written = writtenDirectories
 	src.Variables = f.projectVariables
 	return src
 }
 
-// projectVariables is apply.Source.Variables.
+// projectVariables is source.Source.Variables.
 func (f *fileFlags) projectVariables(ctx context.Context, project string) (app.ProjectVariables, error) {
 	c, err := f.client()
 	if err != nil {
@@ -83,7 +84,7 @@ func (f *fileFlags) projectVariables(ctx context.Context, project string) (app.P
 	return c.VariableValues(ctx, project)
 }
 
-// writtenDirectories is apply.Source.Written. It gives up soon, because 'compose config' needs no cluster.
+// writtenDirectories is source.Source.Written. It gives up soon, because 'compose config' needs no cluster.
 func writtenDirectories() []string {
 	c, err := cmdutil.Client()
 	if err != nil {
@@ -92,13 +93,13 @@ func writtenDirectories() []string {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 	defer cancel()
 
-	e := apply.Engine{Brain: c}
-	dirs, _ := e.WrittenDirectories(ctx) // commands that need the cluster report that themselves
+	e := apply.Env{Brain: c}
+	dirs, _ := source.WrittenDirectories(ctx, &e) // commands that need the cluster report that themselves
 	return dirs
 }
 
 // load reads the files, and prints notes about what works differently here.
-func (f *fileFlags) load(ctx context.Context, st *cmdutil.Streams) (files *apply.Files, err error) {
+func (f *fileFlags) load(ctx context.Context, st *cmdutil.Streams) (files *source.Files, err error) {
 	go compose.CompileSchema() // while the brain is asked for the project's variables
 
 	src := f.source(st)
@@ -106,7 +107,7 @@ func (f *fileFlags) load(ctx context.Context, st *cmdutil.Streams) (files *apply
 		return nil, cmdutil.Fail(cmdutil.ExitFile, err)
 	}
 
-	files, err = apply.Load(ctx, src)
+	files, err = source.Load(ctx, src)
 	for _, w := range files.Warnings {
 		st.Warn("%s", w)
 	}

@@ -12,7 +12,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
-	"lattice/apply"
+	"lattice/apply/source"
 	"lattice/cli/cmdutil"
 )
 
@@ -78,7 +78,7 @@ func appsToOpen(st *cmdutil.Streams, all []app.Status, name string) []app.Status
 		return where(func(_ app.App, _, project string) bool { return project == typed })
 	}
 
-	if tree, err := apply.OpenWorkTree(".", nil); err == nil && tree.HasSource() {
+	if tree, err := source.OpenWorkTree(".", nil); err == nil && tree.HasSource() {
 		set, in := knownName(tree)
 		set, in = cmp.Or(set, defaultName(st, tree.Dir)), cmp.Or(st.Project, in)
 		found := where(func(a app.App, short, project string) bool {

@@ -13,7 +13,7 @@ import (
 	"lattice/api"
 	"lattice/api/client"
 	"lattice/app"
-	"lattice/apply"
+	"lattice/apply/source"
 	"lattice/cli/cmdutil"
 )
 
@@ -55,7 +55,7 @@ its last deploy, and BRANCH needn't match a pattern.`,
 			return cmdutil.UsageError(cmd, "--from-release needs an --image, and takes no DIR")
 		}
 
-		var tree *apply.WorkTree
+		var tree *source.WorkTree
 		if !d.request.NoFiles {
 			if tree, err = d.open(cmp.Or(strings.Join(args[2:], ""), ".")); err != nil {
 				return err
@@ -73,7 +73,7 @@ its last deploy, and BRANCH needn't match a pattern.`,
 }
 
 // deploy deploys tree, or only the images if that is nil.
-func (d *previewDeployCmd) deploy(ctx context.Context, project string, tree *apply.WorkTree) error {
+func (d *previewDeployCmd) deploy(ctx context.Context, project string, tree *source.WorkTree) error {
 	p, err := d.brain.ProvidePreview(ctx, project, app.PreviewRequest{
 		Branch:    d.request.Branch,
 		TTL:       app.Duration(d.ttl),

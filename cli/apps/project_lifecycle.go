@@ -14,10 +14,11 @@ import (
 	"lattice/app"
 	"lattice/app/human"
 	"lattice/apply"
+	"lattice/apply/inspect"
 	"lattice/cli/cmdutil"
 )
 
-type projectAction func(context.Context, *apply.Engine, apply.ProjectContents) error
+type projectAction func(context.Context, *apply.Env, inspect.ProjectContents) error
 
 // onProject completes a command whose argument is a project that has something in it.
 func onProject(st *cmdutil.Streams, cmd *cobra.Command, do projectAction) *cobra.Command {
@@ -28,7 +29,7 @@ func onProject(st *cmdutil.Streams, cmd *cobra.Command, do projectAction) *cobra
 		}
 
 		e := newEngine(st, c, cmdutil.WaitFlags{Timeout: cmdutil.DefaultRolloutTimeout})
-		p, err := e.ReadProject(ctx, args[0])
+		p, err := inspect.Project(ctx, e, args[0])
 		if err != nil {
 			return err
 		}
@@ -53,7 +54,7 @@ func newProjectShow(st *cmdutil.Streams) *cobra.Command {
 	}
 
 	out := cmdutil.FormatFlag(cmd)
-	return onProject(st, cmd, func(_ context.Context, _ *apply.Engine, p apply.ProjectContents) error {
+	return onProject(st, cmd, func(_ context.Context, _ *apply.Env, p inspect.ProjectContents) error {
 		return cmdutil.PrintList(st, *out, hideAllEnv(p.Apps), func(s app.Status) string { return s.App.Name }, listTable, "No apps.")
 	})
 }
@@ -64,7 +65,7 @@ func newProjectStop(st *cmdutil.Streams) *cobra.Command {
 		Short:   "Stop all apps of a project",
 		Long:    "Stop all apps of a project, each before those that it depends on. Nothing is removed, and 'project start' starts them again.",
 		Example: st.Program + " project stop shop",
-	}, func(ctx context.Context, e *apply.Engine, p apply.ProjectContents) error {
+	}, func(ctx context.Context, e *apply.Env, p inspect.ProjectContents) error {
 		if err := e.Brain.StopProject(ctx, p.Name); err != nil {
 			return err
 		}
@@ -85,7 +86,7 @@ func newProjectStart(st *cmdutil.Streams) *cobra.Command {
 		Short:   "Start all apps of a project",
 		Long:    "Start all apps of a project, each after those that it depends on.",
 		Example: st.Program + " project start shop",
-	}, func(ctx context.Context, e *apply.Engine, p apply.ProjectContents) error {
+	}, func(ctx context.Context, e *apply.Env, p inspect.ProjectContents) error {
 		if err := e.Brain.StartProject(ctx, p.Name); err != nil {
 			return err
 		}
@@ -109,7 +110,7 @@ Variables, secrets, backups and users' rights always stay, so that the project c
 	volumes := cmd.Flags().Bool("volumes", false, "also delete its volumes and all data in them")
 	yes := cmd.Flags().BoolP("force", "f", false, "don't ask for confirmation")
 
-	return onProject(st, cmd, func(ctx context.Context, e *apply.Engine, p apply.ProjectContents) error {
+	return onProject(st, cmd, func(ctx context.Context, e *apply.Env, p inspect.ProjectContents) error {
 		forks, _ := e.Brain.Forks(ctx) // only for advice
 		if slices.ContainsFunc(forks, func(f app.ForkStatus) bool { return f.Name == p.Name }) {
 			return &cmdutil.Failure{
@@ -158,7 +159,7 @@ Variables, secrets, backups and users' rights always stay, so that the project c
 }
 
 // describeRemoval names what removing a project deletes, or returns "".
-func describeRemoval(p apply.ProjectContents, withVolumes bool) string {
+func describeRemoval(p inspect.ProjectContents, withVolumes bool) string {
 	var apps, volumes, parts []string
 	for _, s := range p.Apps {
 		apps = append(apps, s.App.Name)

@@ -12,7 +12,7 @@ import (
 	"lattice/api/client"
 	"lattice/app"
 	"lattice/app/human"
-	"lattice/apply"
+	"lattice/apply/control"
 	"lattice/cli/cmdutil"
 )
 
@@ -62,7 +62,7 @@ confirmation; without a terminal, --yes is needed.`,
 			names = append(slices.DeleteFunc(names, func(name string) bool { return name == s.Name }), s.Name)
 		}
 
-		deleted, err := newEngine(st, b, w).Remove(cmd.Context(), names, apply.RemoveOptions{Volumes: volumes, IgnoreMissing: force})
+		deleted, err := control.Remove(cmd.Context(), newEngine(st, b, w), names, control.RemoveOptions{Volumes: volumes, IgnoreMissing: force})
 		for _, s := range databases {
 			if !volumes && slices.Contains(deleted, s.Name) {
 				noteKeptData(st, s)

@@ -8,11 +8,13 @@ import (
 	"lattice/api/client"
 	"lattice/app/human"
 	"lattice/apply"
+	"lattice/apply/execute"
+	"lattice/apply/plan"
 	"lattice/cli/cmdutil"
 )
 
 // newEngine returns a deploy engine that prints its progress, and asks no questions.
-func newEngine(st *cmdutil.Streams, b *client.Client, wait cmdutil.WaitFlags) *apply.Engine {
+func newEngine(st *cmdutil.Streams, b *client.Client, wait cmdutil.WaitFlags) *apply.Env {
 	e := st.Engine(b)
 	e.Progress = reporter{Progress: cmdutil.Progress{Streams: st}, brain: b}
 	e.Timeout = wait.Timeout
@@ -28,6 +30,8 @@ type reporter struct {
 	encoded bool // standard output is reserved for JSON or YAML
 }
 
+var _ execute.StepReporter = reporter{}
+
 func (r reporter) Success(name, format string, args ...any) {
 	if !r.encoded {
 		r.Streams.Success(name, format, args...)
@@ -40,8 +44,8 @@ func (r reporter) Watch(newApp bool) apply.Watcher {
 	return p
 }
 
-func (r reporter) StepBegins(s apply.Step) {
-	if s.Action == apply.Create {
+func (r reporter) StepBegins(s plan.Step) {
+	if s.Action == plan.Create {
 		r.Info("Creating %s: %s of %s", s.App, human.Instances(s.Want.Instances), s.Want.Image)
 		noteOwnVolumes(r.Streams, s.Want)
 		return
@@ -51,16 +55,16 @@ func (r reporter) StepBegins(s apply.Step) {
 }
 
 // StepEnded prints the result of a step, and the URLs of a changed app that is running.
-func (r reporter) StepEnded(ctx context.Context, s apply.Step) {
-	done := map[apply.Action]string{apply.Create: "created", apply.Update: "updated"}[s.Action]
-	if s.Action == apply.Update && s.NewRevision() {
+func (r reporter) StepEnded(ctx context.Context, s plan.Step) {
+	done := map[plan.Action]string{plan.Create: "created", plan.Update: "updated"}[s.Action]
+	if s.Action == plan.Update && s.NewRevision() {
 		done += fmt.Sprintf(": revision %d", s.Stored.Revision)
 	}
 	if s.Err == nil {
 		r.Success(s.App, "%s %s.", s.App, cmp.Or(done, "unchanged"))
 	}
 
-	changed := s.Action == apply.Create || s.Action == apply.Update
+	changed := s.Action == plan.Create || s.Action == plan.Update
 	if !changed || s.Err != nil {
 		return
 	}

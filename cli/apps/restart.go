@@ -10,6 +10,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/apply/await"
 	"lattice/cli/cmdutil"
 )
 
@@ -115,7 +116,7 @@ func (r restartCmd) one(ctx context.Context, name string, index int) error {
 		return printBegun(ctx, r.brain, name, r.printResult)
 	}
 
-	s, err := newEngine(r.st, r.brain, r.wait).AwaitReplaced(ctx, name, old)
+	s, err := await.Replaced(ctx, newEngine(r.st, r.brain, r.wait), name, old)
 	if err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 	"lattice/app/human"
 	"lattice/app/redact"
 	"lattice/apply"
+	"lattice/apply/await"
 	"lattice/cli/cmdutil"
 )
 
@@ -159,11 +160,11 @@ func rollBackProject(cmd *cobra.Command, st *cmdutil.Streams, r app.ProjectRollb
 }
 
 // awaitOldVersion waits for an app that was back at its revision already, after a failed update.
-func awaitOldVersion(ctx context.Context, e *apply.Engine, a app.App, print func(app.Status, string) error) error {
+func awaitOldVersion(ctx context.Context, e *apply.Env, a app.App, print func(app.Status, string) error) error {
 	if e.NoWait {
 		return printBegun(ctx, e.Brain, a.Name, print)
 	}
-	s, err := e.AwaitReady(ctx, a.Name, app.Status{})
+	s, err := await.Ready(ctx, e, a.Name, app.Status{})
 	if err != nil {
 		return err
 	}

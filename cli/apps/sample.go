@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/apply/await"
 	"lattice/cli/cmdutil"
 )
 
@@ -36,7 +37,7 @@ func RunSample(ctx context.Context, st *cmdutil.Streams) error {
 	}
 
 	e := newEngine(st, b, cmdutil.WaitFlags{Timeout: cmdutil.DefaultTimeout})
-	s, err := e.AwaitReady(ctx, sampleName, app.Status{})
+	s, err := await.Ready(ctx, e, sampleName, app.Status{})
 	if err != nil {
 		return err
 	}

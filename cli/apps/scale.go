@@ -9,6 +9,7 @@ import (
 
 	"lattice/app"
 	"lattice/app/human"
+	"lattice/apply/await"
 	"lattice/cli/cmdutil"
 )
 
@@ -69,7 +70,7 @@ func newScale(st *cmdutil.Streams) *cobra.Command {
 			return printBegun(cmd.Context(), b, a.Name, resultPrinter(st, *out))
 		}
 
-		s, err := newEngine(st, b, w).AwaitReady(cmd.Context(), a.Name, before)
+		s, err := await.Ready(cmd.Context(), newEngine(st, b, w), a.Name, before)
 		if err != nil {
 			return err
 		}

@@ -15,6 +15,7 @@ import (
 	"lattice/api"
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/apply/await"
 	"lattice/cli/cmdutil"
 )
 
@@ -66,7 +67,7 @@ func (f *databaseFlags) create(cmd *cobra.Command, st *cmdutil.Streams, name, te
 		st.Info("It gets back the data that was kept in the volume %s.", key)
 	}
 	if !f.wait.NoWait {
-		status, err := newEngine(st, c, f.wait).AwaitReady(ctx, name, app.Status{})
+		status, err := await.Ready(ctx, newEngine(st, c, f.wait), name, app.Status{})
 		if err != nil {
 			return err
 		}

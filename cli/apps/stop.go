@@ -9,6 +9,7 @@ import (
 	"lattice/api/client"
 	"lattice/app"
 	"lattice/app/human"
+	"lattice/apply/await"
 	"lattice/cli/cmdutil"
 )
 
@@ -83,9 +84,9 @@ func (c stopStartCmd) run(ctx context.Context, verb, name string, stop bool) err
 	var s app.Status
 	e := newEngine(c.st, c.brain, c.wait)
 	if stop {
-		s, err = e.AwaitStopped(ctx, name)
+		s, err = await.Stopped(ctx, e, name)
 	} else {
-		s, err = e.AwaitReady(ctx, name, app.Status{App: a}) // it had no instances
+		s, err = await.Ready(ctx, e, name, app.Status{App: a}) // it had no instances
 	}
 	if err != nil {
 		return err

@@ -15,7 +15,10 @@ import (
 	"lattice/app/appdiff"
 	"lattice/app/appform"
 	"lattice/app/human"
-	"lattice/apply"
+	"lattice/apply/await"
+	"lattice/apply/images"
+	"lattice/apply/inspect"
+	"lattice/apply/source"
 	"lattice/cli/cmdutil"
 )
 
@@ -175,12 +178,12 @@ func (u *updateCmd) run(cmd *cobra.Command, name string, command []string) error
 		return cmdutil.AsSyntaxError(err)
 	}
 
-	files := apply.Uploads{Warn: u.st.Warn}
+	files := source.Uploads{Warn: u.st.Warn}
 	if err := files.Pack(&after, "."); err != nil {
 		return err
 	}
 	if cmd.Flags().Changed("image") {
-		if after, err = u.st.Engine(u.brain).FollowTag(ctx, after); err != nil {
+		if after, err = images.FollowTag(ctx, u.st.Engine(u.brain), after); err != nil {
 			return fmt.Errorf("update %s: %w", name, err)
 		}
 	}
@@ -209,7 +212,7 @@ func (u *updateCmd) run(cmd *cobra.Command, name string, command []string) error
 	if err != nil {
 		return err
 	}
-	if err := u.st.Engine(u.brain).Upload(ctx, &files, after); err != nil {
+	if err := source.Upload(ctx, u.st.Engine(u.brain), &files, after); err != nil {
 		return fmt.Errorf("update %s: %w", name, err)
 	}
 
@@ -223,7 +226,7 @@ func (u *updateCmd) run(cmd *cobra.Command, name string, command []string) error
 	}
 
 	if !slices.Equal(a.PortRoutes, before.App.PortRoutes) {
-		u.st.Engine(u.brain).ReportPorts(ctx, a)
+		inspect.ReportPorts(ctx, u.st.Engine(u.brain), a)
 	}
 	if u.Follow.Given() {
 		warnIfNotFollowed(u.st, a, a.Follow)
@@ -297,7 +300,7 @@ func (u *updateCmd) awaitReady(ctx context.Context, a app.App) error {
 	if u.wait.NoWait {
 		return printBegun(ctx, u.brain, a.Name, resultPrinter(u.st, *u.out))
 	}
-	s, err := newEngine(u.st, u.brain, u.wait).AwaitReady(ctx, a.Name, app.Status{})
+	s, err := await.Ready(ctx, newEngine(u.st, u.brain, u.wait), a.Name, app.Status{})
 	if err != nil {
 		return err
 	}
@@ -324,7 +327,7 @@ func awaitRollout(ctx context.Context, st *cmdutil.Streams, b *client.Client, a 
 		return printBegun(ctx, b, a.Name, done)
 	}
 
-	s, err := newEngine(st, b, wait).AwaitRollout(ctx, a.Name, r.To)
+	s, err := await.Rollout(ctx, newEngine(st, b, wait), a.Name, r.To)
 	if err != nil {
 		return err
 	}

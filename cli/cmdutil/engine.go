@@ -9,8 +9,8 @@ import (
 )
 
 // Engine returns a deploy engine for uploads, builds and tasks, which prints to st and asks no questions.
-func (st *Streams) Engine(b *client.Client) *apply.Engine {
-	return &apply.Engine{Brain: b, Progress: Progress{Streams: st}, Force: true, Program: st.Program}
+func (st *Streams) Engine(b *client.Client) *apply.Env {
+	return &apply.Env{Brain: b, Progress: Progress{Streams: st}, Force: true, Program: st.Program}
 }
 
 // Progress prints the messages, uploads and task output of a deploy engine. Package apps adds the rest.

@@ -13,6 +13,8 @@ import (
 	"lattice/app"
 	"lattice/app/buildpacks"
 	"lattice/apply"
+	"lattice/apply/images"
+	"lattice/apply/source"
 	"lattice/cli/cmdutil"
 )
 
@@ -59,7 +61,7 @@ func (f *buildFlags) register(cmd *cobra.Command) {
 
 // request returns a request to build dir as the flags say, in the project of an app.
 func (f *buildFlags) request(cmd *cobra.Command, name, dir, forApp string) (app.BuildRequest, error) {
-	if f.builder == "" && f.file == "" && f.target == "" && (len(f.packs) > 0 || apply.NeedsBuildpacks(dir)) {
+	if f.builder == "" && f.file == "" && f.target == "" && (len(f.packs) > 0 || source.NeedsBuildpacks(dir)) {
 		f.builder = buildpacks.AutoBuilder
 	}
 	if len(f.env) > 0 && f.builder == "" {
@@ -151,7 +153,7 @@ A build is a task that runs unprivileged in its own container: 'tasks --builds' 
 			return err
 		}
 
-		made, err := st.Engine(b).Build(cmd.Context(), r, dir, apply.BuildTarget{Platforms: f.platforms})
+		made, err := images.Build(cmd.Context(), st.Engine(b), r, dir, images.BuildTarget{Platforms: f.platforms})
 		if err != nil {
 			return err
 		}
@@ -183,6 +185,6 @@ func BuildForApp(st *cmdutil.Streams, cmd *cobra.Command, a app.App, dir, builde
 		return "", err
 	}
 
-	made, err := st.Engine(b).Build(cmd.Context(), r, dir, apply.BuildTarget{Apps: []app.App{a}})
+	made, err := images.Build(cmd.Context(), st.Engine(b), r, dir, images.BuildTarget{Apps: []app.App{a}})
 	return made.Image, err
 }

@@ -14,7 +14,7 @@ import (
 	"lattice/app"
 	"lattice/app/buildpacks"
 	"lattice/app/human"
-	"lattice/apply"
+	"lattice/apply/images"
 	"lattice/cli/cmdutil"
 	"lattice/registry/archive"
 )
@@ -79,7 +79,7 @@ select a Paketo buildpack.`,
 		if err != nil {
 			return err
 		}
-		if _, err := st.Engine(b).Build(cmd.Context(), r, dir, apply.BuildTarget{Platforms: f.platforms}); err != nil {
+		if _, err := images.Build(cmd.Context(), st.Engine(b), r, dir, images.BuildTarget{Platforms: f.platforms}); err != nil {
 			return err
 		}
 

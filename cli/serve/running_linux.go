@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"lattice/api"
-	"lattice/apply"
+	"lattice/apply/source"
 	"lattice/cli/cluster"
 	"lattice/cli/cmdutil"
 	"lattice/node/brain"
@@ -102,7 +102,7 @@ func checkNotCompose(cmd *cobra.Command, st *cmdutil.Streams) error {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		hasOwnFlags = hasOwnFlags || !slices.Contains([]string{"detach", "quiet", "project"}, f.Name)
 	})
-	if cmd.Root().Name() != "ltc" || hasOwnFlags || apply.ComposeFilesIn(".") == nil {
+	if cmd.Root().Name() != "ltc" || hasOwnFlags || source.ComposeFilesIn(".") == nil {
 		return nil
 	}
 

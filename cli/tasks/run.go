@@ -11,6 +11,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/apply/await"
 	"lattice/cli/cmdutil"
 )
 
@@ -99,7 +100,7 @@ type taskFollower struct {
 func (f *taskFollower) run(ctx context.Context) error {
 	e := f.st.Engine(f.brain)
 	e.Progress = cmdutil.Progress{Streams: f.st, TaskStdout: f.out == cmdutil.AsTable}
-	t, err := e.FollowTask(ctx, f.name)
+	t, err := await.Task(ctx, e, f.name)
 	if ctx.Err() != nil {
 		f.interrupted(context.WithoutCancel(ctx))
 		return ctx.Err()

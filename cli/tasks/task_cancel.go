@@ -10,7 +10,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
-	"lattice/apply"
+	"lattice/apply/await"
 	"lattice/cli/cmdutil"
 )
 
@@ -24,7 +24,7 @@ func newCancelTask(st *cmdutil.Streams, name string) *cobra.Command {
 		if _, err := b.CancelTask(ctx, name); err != nil || !wait {
 			return err
 		}
-		return apply.AwaitTaskStopped(ctx, b, name)
+		return await.TaskStopped(ctx, b, name)
 	})
 }
 
@@ -48,7 +48,7 @@ func cancelAndWait(ctx context.Context, b *client.Client, name string) error {
 	if _, err := b.CancelTask(ctx, name); err != nil {
 		return err
 	}
-	return apply.AwaitTaskStopped(ctx, b, name)
+	return await.TaskStopped(ctx, b, name)
 }
 
 // newTaskCommand completes a command that calls do for each of its arguments, and continues

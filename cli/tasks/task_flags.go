@@ -11,7 +11,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
-	"lattice/apply"
+	"lattice/apply/source"
 	"lattice/cli/cmdutil"
 )
 
@@ -95,7 +95,7 @@ func (f *taskFlags) prepare(cmd *cobra.Command, st *cmdutil.Streams, args []stri
 		return nil, nil, app.Task{}, cmdutil.AsSyntaxError(err)
 	}
 
-	files := apply.Uploads{Warn: st.Warn}
+	files := source.Uploads{Warn: st.Warn}
 	if err := files.Pack(&a, "."); err != nil {
 		return nil, nil, app.Task{}, err
 	}
@@ -104,7 +104,7 @@ func (f *taskFlags) prepare(cmd *cobra.Command, st *cmdutil.Streams, args []stri
 	if err != nil {
 		return nil, nil, app.Task{}, err
 	}
-	if err := st.Engine(b).Upload(cmd.Context(), &files, a); err != nil {
+	if err := source.Upload(cmd.Context(), st.Engine(b), &files, a); err != nil {
 		return nil, nil, app.Task{}, err
 	}
 

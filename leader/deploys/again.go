@@ -14,6 +14,9 @@ import (
 	"lattice/app"
 	"lattice/apply"
 	"lattice/apply/compose"
+	"lattice/apply/plan"
+	"lattice/apply/prepare"
+	"lattice/apply/source"
 )
 
 // This file deploys the stored source of a release again, with other variables.
@@ -155,9 +158,9 @@ func (r *Runner) variablesFor(d app.Deploy, req Request) (app.ProjectVariables, 
 }
 
 // prepareAgain is prepare for a stored source.
-func (c *child) prepareAgain(ctx context.Context) (*apply.Deployment, error) {
+func (c *child) prepareAgain(ctx context.Context) (*plan.Deployment, error) {
 	if c.Again.App != "" {
-		return c.PrepareStoredApp(ctx, *c.Again, c.environment(c.Again.Author.Commit))
+		return prepare.StoredApp(ctx, &c.Env, *c.Again, c.environment(c.Again.Author.Commit))
 	}
 
 	if err := restoreFiles(*c.Again); err != nil {
@@ -168,7 +171,7 @@ func (c *child) prepareAgain(ctx context.Context) (*apply.Deployment, error) {
 		return nil, fmt.Errorf("list the apps: %w", err)
 	}
 
-	files, err := apply.LoadStored(ctx, c.Deploy.Project, *c.Again, c.Variables, apps)
+	files, err := source.LoadStored(ctx, c.Deploy.Project, *c.Again, c.Variables, apps)
 	for _, w := range files.Warnings {
 		c.Progress.Warn("%s", w)
 	}
@@ -176,7 +179,7 @@ func (c *child) prepareAgain(ctx context.Context) (*apply.Deployment, error) {
 		return nil, err
 	}
 
-	d, err := c.Prepare(ctx, files, apply.Options{Images: apply.ImageOptions{NoBuild: true}})
+	d, err := prepare.Files(ctx, &c.Env, files, plan.Options{Images: plan.ImageOptions{NoBuild: true}})
 	if err != nil {
 		return nil, err
 	}

@@ -24,7 +24,13 @@ import (
 	"lattice/app"
 	"lattice/app/provided"
 	"lattice/apply"
+	"lattice/apply/await"
 	"lattice/apply/compose"
+	"lattice/apply/execute"
+	"lattice/apply/images"
+	"lattice/apply/plan"
+	"lattice/apply/prepare"
+	"lattice/apply/source"
 	"lattice/internal/tarball"
 )
 
@@ -43,7 +49,7 @@ func init() {
 // A child is the deploy engine in its sandbox.
 type child struct {
 	job
-	apply.Engine
+	apply.Env
 	http     *http.Client
 	progress *progress
 	checkout string
@@ -89,9 +95,8 @@ func childMain() error {
 
 	c.http = &http.Client{Transport: transport}
 	c.progress = &progress{out: os.Stdout, brain: brain}
-	c.Engine = apply.Engine{Brain: brain, Progress: c.progress, Force: true, BeforePrune: c.commit, Unattended: true}
-	c.Engine.Rehearse = c.job.Rehearse
-	c.Rehearsals = childRehearsals{&c}
+	c.Env = apply.Env{Brain: brain, Progress: c.progress, Force: true, Unattended: true}
+	c.Env.Rehearse = c.job.Rehearse
 	c.checkout = filepath.Join(server.CheckoutDir, c.sourceName())
 	if err := c.run(ctx); err != nil && c.final.Load() {
 		c.Progress.Warn("%s", errorText(err, c.checkout))
@@ -179,7 +184,8 @@ func (c *child) run(ctx context.Context) error {
 		return err
 	}
 
-	if _, err = c.Run(ctx, d); err == nil {
+	executor := execute.Executor{Env: &c.Env, Steps: c.progress, BeforePrune: c.commit, Rehearsals: childRehearsals{c}}
+	if _, err = executor.Run(ctx, d); err == nil {
 		c.result.URLs = c.progress.urls
 	}
 	return err
@@ -242,21 +248,21 @@ func (b *lastBytes) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (c *child) checkStep(ctx context.Context, s apply.Step) error {
+func (c *child) checkStep(ctx context.Context, s plan.Step) error {
 	if s.Want.Origin.AutoRemove { // the API must let hooks have that, but a new app could take over the volumes of a former one
 		return app.Invalid("%s would be removed with its volumes when it ends, and a deploy on the brain never deletes a volume: "+
 			"remove auto_remove from the file", s.App)
 	}
 
 	for _, v := range s.Want.Volumes {
-		if key := v.Key(s.App, 0); s.Action == apply.Create && key.IsShared() && key.Project != c.Deploy.Project &&
+		if key := v.Key(s.App, 0); s.Action == plan.Create && key.IsShared() && key.Project != c.Deploy.Project &&
 			c.Deploy.Project == app.DefaultProject {
 			return app.Invalid("%s uses the volume %s of another project: deploy to the project %s instead of the default one",
 				s.App, key, key.Project)
 		}
 	}
 
-	r, err := c.DryRun(ctx, s)
+	r, err := execute.DryRun(ctx, &c.Env, s)
 	if errors.Is(err, app.ErrPortInUse) { // another step may free the port, and Run checks that before changing anything else
 		if c.Preview {
 			c.Progress.Warn("%v", err)
@@ -265,7 +271,7 @@ func (c *child) checkStep(ctx context.Context, s apply.Step) error {
 	}
 
 	if r != nil && c.Preview {
-		if full := apply.CheckRoom(*r); full != nil {
+		if full := await.CheckRoom(*r); full != nil {
 			c.Progress.Warn("%v", full)
 		}
 	}
@@ -273,26 +279,26 @@ func (c *child) checkStep(ctx context.Context, s apply.Step) error {
 }
 
 // prepare finds out what the files are, builds their images, and returns the plan.
-func (c *child) prepare(ctx context.Context) (*apply.Deployment, error) {
+func (c *child) prepare(ctx context.Context) (*plan.Deployment, error) {
 	if c.Again != nil {
 		return c.prepareAgain(ctx)
 	}
 
 	d := c.Deploy
-	images, err := c.PinImages(ctx, d.Project, c.Images)
+	pinned, err := images.Pin(ctx, &c.Env, d.Project, c.Images)
 	if err != nil {
 		return nil, err
 	}
 	if c.NoFiles {
-		return c.PrepareGivenImages(ctx, d.Project, images)
+		return prepare.GivenImages(ctx, &c.Env, d.Project, pinned)
 	}
 
 	options := c.Variables.Env() // they choose the files
 	maps.DeleteFunc(options, func(name, _ string) bool { return !compose.IsOption(name) })
 	dir := filepath.Join(c.checkout, c.Path)
-	src := apply.Source{
+	src := source.Source{
 		Env:            options,
-		Variables:      apply.FixedVariables(c.Variables),
+		Variables:      source.FixedVariables(c.Variables),
 		Dir:            dir,
 		Repository:     c.checkout,
 		Project:        d.Project,
@@ -308,18 +314,18 @@ func (c *child) prepare(ctx context.Context) (*apply.Deployment, error) {
 	case !info.IsDir():
 		src.Dir = filepath.Dir(dir)
 		src.Paths = []string{dir}
-		c.findVariables(ctx, apply.Source{Dir: src.Dir, Env: options, ComposeFiles: src.Paths})
-	case apply.ComposeFilesIn(dir) != nil:
+		c.findVariables(ctx, source.Source{Dir: src.Dir, Env: options, ComposeFiles: src.Paths})
+	case source.ComposeFilesIn(dir) != nil:
 		c.findVariables(ctx, src)
 	default:
-		src.Paths = apply.AppFilesIn(dir)
+		src.Paths = source.AppFilesIn(dir)
 		if src.Paths != nil {
 			break
 		}
-		if len(images) > 0 {
-			return c.PrepareSourceImage(ctx, app.JoinName(c.sourceName(), d.Project), images, c.environment(d.Commit))
+		if len(pinned) > 0 {
+			return prepare.DirectoryImage(ctx, &c.Env, app.JoinName(c.sourceName(), d.Project), pinned, c.environment(d.Commit))
 		}
-		if noDockerfile != nil && !apply.NeedsBuildpacks(dir) {
+		if noDockerfile != nil && !source.NeedsBuildpacks(dir) {
 			return nil, app.Invalid("there is nothing to deploy: add a compose.yaml, a lattice.yaml or a Dockerfile, " +
 				"or a file that buildpacks recognize, such as package.json")
 		}
@@ -327,11 +333,11 @@ func (c *child) prepare(ctx context.Context) (*apply.Deployment, error) {
 			c.Progress.Warn("nothing is reset, because without a Compose file or an app file that would remove all routes and volumes: "+
 				"undo single settings, which 'ltc status %s' lists", app.JoinName(c.sourceName(), d.Project))
 		}
-		source := apply.Input{Paths: []string{dir}}
-		if err := c.checkHold(map[string]apply.Input{"": source, app.JoinName(c.sourceName(), d.Project): source}); err != nil {
+		whole := source.Input{Paths: []string{dir}}
+		if err := c.checkHold(map[string]source.Input{"": whole, app.JoinName(c.sourceName(), d.Project): whole}); err != nil {
 			return nil, err
 		}
-		return c.PrepareSource(ctx, app.JoinName(c.sourceName(), d.Project), dir, c.environment(d.Commit), c.Preview)
+		return prepare.Directory(ctx, &c.Env, app.JoinName(c.sourceName(), d.Project), dir, c.environment(d.Commit), c.Preview)
 	}
 
 	if err := (compose.Stored{Own: c.Variables.Values, Removed: c.Variables.Removed}).CheckOptions(); err != nil {
@@ -339,13 +345,13 @@ func (c *child) prepare(ctx context.Context) (*apply.Deployment, error) {
 	}
 
 	tooSlow := time.AfterFunc(loadTimeout, func() { panic("reading the files takes too long") })
-	files, err := apply.Load(ctx, src)
+	files, err := source.Load(ctx, src)
 	tooSlow.Stop()
 	for _, w := range files.Warnings {
 		c.Progress.Warn("%s", w)
 	}
 
-	if f, ok := errors.AsType[*apply.Failure](err); ok && errors.Is(err, apply.ErrUnsupported) {
+	if f, ok := errors.AsType[*apply.Failure](err); ok && errors.Is(err, source.ErrUnsupported) {
 		f.Hint = "remove them from the file"
 	} else if (err != nil && !ok) || (ok && f.Hint == "") {
 		if isMissingFile(err) {
@@ -356,7 +362,7 @@ func (c *child) prepare(ctx context.Context) (*apply.Deployment, error) {
 		return nil, err
 	}
 
-	if err := files.UseImages(images); err != nil {
+	if err := files.UseImages(pinned); err != nil {
 		return nil, err
 	}
 	if err := c.checkHold(files.Inputs()); err != nil {
@@ -366,8 +372,8 @@ func (c *child) prepare(ctx context.Context) (*apply.Deployment, error) {
 		c.Progress.Info("note: %s", note)
 	}
 
-	o := apply.Options{Prune: c.Prune, Reset: c.Reset, Preview: c.Preview, Images: apply.ImageOptions{Build: true}}
-	deployment, err := c.Prepare(ctx, files, o)
+	o := plan.Options{Prune: c.Prune, Reset: c.Reset, Preview: c.Preview, Images: plan.ImageOptions{Build: true}}
+	deployment, err := prepare.Files(ctx, &c.Env, files, o)
 	if f, ok := errors.AsType[*apply.Failure](err); ok && c.Preview {
 		c.result.Refused = f.Kind == apply.BadInput
 	}
@@ -380,12 +386,12 @@ func isMissingFile(err error) bool {
 }
 
 // findVariables adds the variables of Compose files to a preview. If the files can't be read, Load says why.
-func (c *child) findVariables(ctx context.Context, src apply.Source) {
+func (c *child) findVariables(ctx context.Context, src source.Source) {
 	if !c.Preview {
 		return
 	}
 
-	config, err := apply.LoadConfig(ctx, src, compose.ConfigOptions{NoInterpolate: true})
+	config, err := source.LoadConfig(ctx, src, compose.ConfigOptions{NoInterpolate: true})
 	if err != nil {
 		return
 	}

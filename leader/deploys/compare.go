@@ -9,7 +9,7 @@ import (
 	"lattice/app"
 	"lattice/app/appdiff"
 	"lattice/app/human"
-	"lattice/apply"
+	"lattice/apply/plan"
 )
 
 // Compare implements server.Deploys.
@@ -40,7 +40,7 @@ func stepsBetween(from, to []app.App) (steps []app.DeployStep) {
 
 	for _, before := range from {
 		if !slices.ContainsFunc(to, func(a app.App) bool { return a.Name == before.Name }) {
-			steps = append(steps, app.DeployStep{App: before.Name, Action: string(apply.Remove)})
+			steps = append(steps, app.DeployStep{App: before.Name, Action: string(plan.Remove)})
 		}
 	}
 	return steps
@@ -53,15 +53,15 @@ func withoutSourcePath(changes []app.Change) []app.Change {
 
 // stepTo describes the change of an app. before is nil for a new app.
 func stepTo(before *app.App, after app.App) app.DeployStep {
-	step := app.DeployStep{App: after.Name, Action: string(apply.Create), Image: after.Image}
+	step := app.DeployStep{App: after.Name, Action: string(plan.Create), Image: after.Image}
 	if before == nil {
 		return step
 	}
 
-	step.Action = string(apply.Keep)
+	step.Action = string(plan.Keep)
 	step.Changes = withoutSourcePath(appdiff.Diff(*before, after))
 	if len(step.Changes) > 0 {
-		step.Action = string(apply.Update)
+		step.Action = string(plan.Update)
 	}
 	return step
 }
@@ -78,20 +78,21 @@ func (r *Runner) PlanRollBack(
 		return app.DeployPlan{}, err
 	}
 
-	plan := app.DeployPlan{Warnings: p.notes}
+	planned := app.DeployPlan{Warnings: p.notes}
 	for _, e := range p.apps {
-		plan.Steps = append(plan.Steps, stepTo(e.Before.App, *e.After.App))
+		planned.Steps = append(planned.Steps, stepTo(e.Before.App, *e.After.App))
 	}
 	for _, name := range p.surplus {
-		plan.Steps = append(plan.Steps, app.DeployStep{App: name, Action: string(apply.Remove)})
+		planned.Steps = append(planned.Steps, app.DeployStep{App: name, Action: string(plan.Remove)})
 	}
 	for _, e := range p.others {
-		plan.Warnings = append(plan.Warnings, "This also rolls back "+e.subject.String()+".")
+		planned.Warnings = append(planned.Warnings, "This also rolls back "+e.subject.String()+".")
 	}
 	if req.RestoreData {
 		first := p.snapshots[0]
-		plan.Warnings = append(plan.Warnings, fmt.Sprintf("The volumes go back to the snapshot from before release %d, which began %s ago. "+
-			"That undoes all later writes. The replaced data is kept as another snapshot.", first.Number, human.Age(time.Since(first.CreatedAt))))
+		planned.Warnings = append(planned.Warnings, fmt.Sprintf(
+			"The volumes go back to the snapshot from before release %d, which began %s ago. "+
+				"That undoes all later writes. The replaced data is kept as another snapshot.", first.Number, human.Age(time.Since(first.CreatedAt))))
 	}
-	return plan, nil
+	return planned, nil
 }

@@ -10,7 +10,7 @@ import (
 	"lattice/api"
 	"lattice/api/server"
 	"lattice/app"
-	"lattice/apply"
+	"lattice/apply/source"
 )
 
 // This file shows the files of a release, and deploys them after an edit. An edit has the rights of any files that its user
@@ -110,10 +110,10 @@ func standardNames(part app.SourcePart) []string {
 }
 
 // obstacleToEdit returns why the stored files alone would describe other apps than the source did, or "".
-func obstacleToEdit(source app.ReleaseSource) string {
-	part := source.Parts[0]
+func obstacleToEdit(stored app.ReleaseSource) string {
+	part := stored.Parts[0]
 	switch {
-	case len(source.Parts) > 1, len(part.Files) > len(standardNames(part)):
+	case len(stored.Parts) > 1, len(part.Files) > len(standardNames(part)):
 		return "they were chosen or combined in a way that the brain can't repeat"
 	case part.Compose["COMPOSE_PROFILES"] != "":
 		return "they were deployed with profiles"
@@ -122,17 +122,17 @@ func obstacleToEdit(source app.ReleaseSource) string {
 	}
 
 	// An edit is deployed at the top of a checkout, so only there do relative paths keep their meaning.
-	keepsPaths := !source.Author.Trigger.IsLocal() && path.Dir(part.Dir) == server.CheckoutDir
-	for _, name := range slices.Sorted(maps.Keys(source.Apps)) {
-		switch inputs := source.Apps[name]; {
+	keepsPaths := !stored.Author.Trigger.IsLocal() && path.Dir(part.Dir) == server.CheckoutDir
+	for _, name := range slices.Sorted(maps.Keys(stored.Apps)) {
+		switch inputs := stored.Apps[name]; {
 		case inputs.Build != "":
 			return name + " is built from source code, which releases don't keep"
-		case apply.HasMounts(inputs) && !keepsPaths:
+		case source.HasMounts(inputs) && !keepsPaths:
 			return name + " mounts files, which releases don't keep"
 		}
 	}
 
-	for _, f := range source.Files {
+	for _, f := range stored.Files {
 		name, isInside := strings.CutPrefix(f.Path, part.Dir+"/")
 		isLoaded := slices.ContainsFunc(part.Files, func(other app.SourceFile) bool { return other.Path == f.Path })
 		switch {

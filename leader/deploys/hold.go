@@ -12,7 +12,8 @@ import (
 	"slices"
 
 	"lattice/app"
-	"lattice/apply"
+	"lattice/apply/plan"
+	"lattice/apply/source"
 )
 
 // A rollback holds until its own source changes: a commit that leaves an app's files alone must not bring back the
@@ -99,7 +100,7 @@ func (rec *record) hasSetSource() bool {
 }
 
 // checkHold notes the fingerprints of the commit, and returns errHeld if the project is to stay as it is.
-func (c *child) checkHold(inputs map[string]apply.Input) error {
+func (c *child) checkHold(inputs map[string]source.Input) error {
 	if c.Preview || c.Deploy.Commit == "" || !c.Deploy.Trigger.BringsSource() {
 		return nil
 	}
@@ -127,7 +128,7 @@ func (c *child) checkHold(inputs map[string]apply.Input) error {
 }
 
 // holdApps takes the apps that stay rolled back out of a deployment.
-func (c *child) holdApps(d *apply.Deployment) {
+func (c *child) holdApps(d *plan.Deployment) {
 	for _, name := range c.Hold.coveredApps(c.result.Fingerprints) {
 		if d.Hold(name) {
 			c.result.Held = append(c.result.Held, name)

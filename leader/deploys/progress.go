@@ -12,6 +12,7 @@ import (
 	"lattice/app"
 	"lattice/app/human"
 	"lattice/apply"
+	"lattice/apply/plan"
 )
 
 // A progress prints what the engine does, in whole lines.
@@ -48,8 +49,8 @@ func (p *progress) TaskOutput(l app.LogLine) error {
 	return err
 }
 
-func (p *progress) StepBegins(s apply.Step) {
-	if s.Action == apply.Create {
+func (p *progress) StepBegins(s plan.Step) {
+	if s.Action == plan.Create {
 		p.Info("Creating %s: %s of %s", s.App, human.Instances(s.Want.Instances), s.Want.Image)
 		return
 	}
@@ -59,13 +60,13 @@ func (p *progress) StepBegins(s apply.Step) {
 	}
 }
 
-func (p *progress) StepEnded(ctx context.Context, s apply.Step) {
+func (p *progress) StepEnded(ctx context.Context, s plan.Step) {
 	switch {
 	case s.Err != nil:
 		return
-	case s.Action == apply.Create:
+	case s.Action == plan.Create:
 		p.Info("%s created.", s.App)
-	case s.Action == apply.Keep:
+	case s.Action == plan.Keep:
 		p.Info("%s unchanged.", s.App)
 	case s.NewRevision():
 		p.Info("%s updated: revision %d.", s.App, s.Stored.Revision)

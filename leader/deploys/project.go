@@ -7,6 +7,9 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/apply"
+	"lattice/apply/control"
+	"lattice/apply/execute"
+	"lattice/apply/inspect"
 	"lattice/operations"
 )
 
@@ -14,17 +17,21 @@ import (
 
 // ProjectContents implements server.ProjectLifecycle.
 func (r *Runner) ProjectContents(ctx context.Context, project string) (api.ProjectContents, error) {
-	return r.onProject(ctx, project, func(context.Context, *apply.Engine, apply.ProjectContents) error { return nil })
+	return r.onProject(ctx, project, func(context.Context, *apply.Env, inspect.ProjectContents) error { return nil })
 }
 
 // StopProject implements server.ProjectLifecycle.
 func (r *Runner) StopProject(ctx context.Context, project string) (api.ProjectContents, error) {
-	return r.onProject(ctx, project, func(ctx context.Context, e *apply.Engine, p apply.ProjectContents) error { return e.StopAll(ctx, p) })
+	return r.onProject(ctx, project, func(ctx context.Context, e *apply.Env, p inspect.ProjectContents) error {
+		return control.StopAll(ctx, e, p)
+	})
 }
 
 // StartProject implements server.ProjectLifecycle.
 func (r *Runner) StartProject(ctx context.Context, project string) (api.ProjectContents, error) {
-	return r.onProject(ctx, project, func(ctx context.Context, e *apply.Engine, p apply.ProjectContents) error { return e.StartAll(ctx, p) })
+	return r.onProject(ctx, project, func(ctx context.Context, e *apply.Env, p inspect.ProjectContents) error {
+		return execute.StartAll(ctx, e, p)
+	})
 }
 
 // RemoveProject implements server.ProjectLifecycle.
@@ -33,14 +40,14 @@ func (r *Runner) RemoveProject(ctx context.Context, project string, volumes []st
 		return api.ProjectContents{}, app.Invalid("%s is a fork: 'ltc fork remove %[1]s' removes it with its data", project)
 	}
 
-	return r.onProject(ctx, project, func(ctx context.Context, e *apply.Engine, p apply.ProjectContents) error {
+	return r.onProject(ctx, project, func(ctx context.Context, e *apply.Env, p inspect.ProjectContents) error {
 		p.Volumes = slices.DeleteFunc(p.Volumes, func(v app.VolumeStatus) bool { return !slices.Contains(volumes, v.ID) })
-		return e.RemoveAll(ctx, p, len(p.Volumes) > 0)
+		return control.RemoveAll(ctx, e, p, len(p.Volumes) > 0)
 	})
 }
 
 // A projectAction changes a project, which has the contents p.
-type projectAction func(ctx context.Context, e *apply.Engine, p apply.ProjectContents) error
+type projectAction func(ctx context.Context, e *apply.Env, p inspect.ProjectContents) error
 
 // A projectProgress passes what an engine does on to the output of an operation, which may be nil.
 type projectProgress struct {
@@ -61,22 +68,22 @@ func (r *Runner) onProject(ctx context.Context, project string, do projectAction
 	ctx, cancel := context.WithTimeout(ctx, deployTimeout)
 	defer cancel()
 
-	var p apply.ProjectContents
-	err := r.cfg.WithEngine(r.term, app.PrincipalFromContext(ctx), func(e *apply.Engine) (err error) {
+	var p inspect.ProjectContents
+	err := r.cfg.WithEngine(r.term, app.PrincipalFromContext(ctx), func(e *apply.Env) (err error) {
 		e.Progress = projectProgress{op: operations.FromContext(ctx)}
-		if p, err = e.ReadProject(ctx, project); err != nil {
+		if p, err = inspect.Project(ctx, e, project); err != nil {
 			return err
 		}
 		if err := do(ctx, e, p); err != nil {
 			return &api.Error{Message: apply.FailureText(err), Kinds: []error{err, app.ErrConflict}}
 		}
-		p, err = e.ReadProject(ctx, project)
+		p, err = inspect.Project(ctx, e, project)
 		return err
 	})
 	return namesIn(p), err
 }
 
-func namesIn(p apply.ProjectContents) api.ProjectContents {
+func namesIn(p inspect.ProjectContents) api.ProjectContents {
 	names := api.ProjectContents{Repository: p.Repository, Volumes: map[string]string{}}
 	for _, s := range p.Apps {
 		names.Apps = append(names.Apps, s.App.Name)

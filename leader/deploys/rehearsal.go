@@ -11,13 +11,14 @@ import (
 
 	"lattice/app"
 	"lattice/apply"
+	"lattice/apply/execute"
 )
 
 // A child may not create or remove forks. The Runner does that for it, and lets it change the one fork of its rehearsal.
 
 // Paths at the child's socket.
 const (
-	openRehearsalPath  = "/deploy/rehearsal/open" // the response is an apply.Rehearsal
+	openRehearsalPath  = "/deploy/rehearsal/open" // the response is an execute.Rehearsal
 	closeRehearsalPath = "/deploy/rehearsal/close"
 )
 
@@ -51,29 +52,29 @@ func (h *rehearsalHost) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // openOrClose closes the rehearsal that is open, or else opens one if r asks for that.
-func (h *rehearsalHost) openOrClose(r *http.Request) (opened apply.Rehearsal, err error) {
+func (h *rehearsalHost) openOrClose(r *http.Request) (opened execute.Rehearsal, err error) {
 	who, err := h.runner.user(h.deploy.User, h.deploy.UserID)
 	if err != nil {
 		return opened, err
 	}
 
-	err = h.runner.cfg.WithEngine(h.runner.term, who, func(e *apply.Engine) (err error) {
+	err = h.runner.cfg.WithEngine(h.runner.term, who, func(e *apply.Env) (err error) {
 		e.Progress = &progress{out: h.out}
 		if name := h.fork.Swap(nil); name != nil {
-			return e.CloseRehearsal(r.Context(), *name)
+			return execute.New(e).CloseRehearsal(r.Context(), *name)
 		}
 		if r.URL.Path == openRehearsalPath {
-			opened, err = e.OpenRehearsal(r.Context(), h.deploy.Project, h.deploy.Number)
+			opened, err = execute.New(e).OpenRehearsal(r.Context(), h.deploy.Project, h.deploy.Number)
 		}
 		return err
 	})
 	return opened, err
 }
 
-// childRehearsals is the apply.Rehearsals of a child.
+// childRehearsals is the execute.Rehearsals of a child.
 type childRehearsals struct{ child *child }
 
-func (c childRehearsals) OpenRehearsal(ctx context.Context, _ string, _ int) (r apply.Rehearsal, err error) {
+func (c childRehearsals) OpenRehearsal(ctx context.Context, _ string, _ int) (r execute.Rehearsal, err error) {
 	response, err := c.child.ask(ctx, openRehearsalPath, nil)
 	if err != nil {
 		return r, err

@@ -31,6 +31,7 @@ import (
 	"lattice/app/fork"
 	"lattice/app/human"
 	"lattice/apply"
+	"lattice/apply/source"
 	"lattice/internal/diskspace"
 	"lattice/internal/ratelimit"
 	"lattice/internal/safefs"
@@ -63,7 +64,7 @@ type Request struct {
 
 	// For a preview:
 	Branch  string // the deploy is refused unless Project is the preview of this branch
-	Images  apply.GivenImages
+	Images  source.GivenImages
 	NoFiles bool // only change the images of the apps that exist
 
 	Warnings []string // about the files, for the output
@@ -80,9 +81,9 @@ type Request struct {
 
 	Prune bool // remove the apps of the set that are in no file, but not their volumes
 	Force bool // deploy the files even if that undoes a rollback
-	Reset bool // see apply.Options
+	Reset bool // see plan.Options
 
-	Rehearse *bool // see apply.Engine
+	Rehearse *bool // see apply.Env
 }
 
 // Config configures a Runner. All fields are required.
@@ -106,7 +107,7 @@ type Config struct {
 	DomainURL func() string // see provided.DomainURL
 
 	// WithEngine calls use with an engine that has the rights of who.
-	WithEngine func(ctx context.Context, who app.Principal, use func(*apply.Engine) error) error
+	WithEngine func(ctx context.Context, who app.Principal, use func(*apply.Env) error) error
 
 	Caller func(user string) (app.Principal, bool) // with the rights that the user has now
 	Users  func() []api.UserStatus
@@ -211,7 +212,7 @@ func (r *Runner) Serve(ctx context.Context, api http.Handler) {
 }
 
 // IsCompose reports whether a repository is a Compose project, given the names of the top-level files.
-func IsCompose(names []string) bool { return apply.HasComposeFile(names) }
+func IsCompose(names []string) bool { return source.HasComposeFile(names) }
 
 // Check returns an ErrForbidden unless a user can deploy to a project now.
 func (r *Runner) Check(user, project string) error {

@@ -17,7 +17,10 @@ import (
 	"lattice/app/fork"
 	"lattice/app/sessions"
 	"lattice/apply"
+	"lattice/apply/control"
 	"lattice/apply/database"
+	"lattice/apply/execute"
+	"lattice/apply/inspect"
 	"lattice/internal/printable"
 	"lattice/internal/tail"
 	"lattice/scheduler"
@@ -45,22 +48,22 @@ func (m *Manager) start(ctx context.Context, name string, wanted []app.App) erro
 	apps := slices.DeleteFunc(m.statusesIn(name), func(s app.Status) bool {
 		return !slices.ContainsFunc(wanted, func(a app.App) bool { return a.Name == s.App.Name && a.DesiredInstances() > 0 })
 	})
-	return m.withEngine(ctx, name, func(e *apply.Engine) error {
-		return e.StartAndAwait(ctx, apply.ProjectContents{Name: name, Apps: apps})
+	return m.withEngine(ctx, name, func(e *apply.Env) error {
+		return execute.StartAndAwait(ctx, e, inspect.ProjectContents{Name: name, Apps: apps})
 	})
 }
 
 func (m *Manager) stop(ctx context.Context, name string) error {
-	return m.withEngine(ctx, name, func(e *apply.Engine) error { return e.StopServices(ctx, m.statusesIn(name), nil) })
+	return m.withEngine(ctx, name, func(e *apply.Env) error { return control.StopServices(ctx, e, m.statusesIn(name), nil) })
 }
 
 // withEngine calls use with a deploy engine that is an editor of the fork, and reaches the API in memory.
-func (m *Manager) withEngine(ctx context.Context, name string, use func(*apply.Engine) error) error {
+func (m *Manager) withEngine(ctx context.Context, name string, use func(*apply.Env) error) error {
 	return m.WithEngine(context.WithValue(ctx, ownWorkKey{}, name), app.ProjectPrincipal(name), use)
 }
 
 // WithEngine calls use with a deploy engine that has the rights of who. It waits for Serve.
-func (m *Manager) WithEngine(ctx context.Context, who app.Principal, use func(*apply.Engine) error) error {
+func (m *Manager) WithEngine(ctx context.Context, who app.Principal, use func(*apply.Env) error) error {
 	select {
 	case <-m.serving:
 	case <-ctx.Done():
@@ -87,7 +90,7 @@ func (m *Manager) WithEngine(ctx context.Context, who app.Principal, use func(*a
 	if err != nil {
 		return err
 	}
-	return use(&apply.Engine{Brain: brain, Progress: apply.Silent{}})
+	return use(&apply.Env{Brain: brain, Progress: apply.Silent{}})
 }
 
 // A pipeListener is a net.Listener for connections within the process.

@@ -49,7 +49,7 @@ func (p explainerAPI) DiagnoseCluster(ctx context.Context) (findings []app.Findi
 
 // asCaller calls use with a client that has the rights of the principal in ctx.
 func (p explainerAPI) asCaller(ctx context.Context, use func(*client.Client) error) error {
-	return p.l.forks.WithEngine(ctx, app.PrincipalFromContext(ctx), func(e *apply.Engine) error { return use(e.Brain) })
+	return p.l.forks.WithEngine(ctx, app.PrincipalFromContext(ctx), func(e *apply.Env) error { return use(e.Brain) })
 }
 
 // explain calls ask with the caller's rights, and converts the result.

@@ -32,7 +32,7 @@ func (l *leader) openDeploys() (err error) {
 		Log:         l.log.With("part", "deploys"),
 		DomainURL:   l.domainURL,
 		Operations:  l.operations,
-		WithEngine: func(ctx context.Context, who app.Principal, use func(*apply.Engine) error) error {
+		WithEngine: func(ctx context.Context, who app.Principal, use func(*apply.Env) error) error {
 			return l.forks.WithEngine(ctx, who, use)
 		},
 	})

@@ -8,6 +8,7 @@ import (
 
 	"lattice/app"
 	"lattice/apply"
+	"lattice/apply/execute"
 	"lattice/leader/deploys"
 	"lattice/leader/follow"
 )
@@ -47,8 +48,8 @@ func updateRequest(who app.Principal, a *app.App, v app.ImageVersion) deploys.Re
 // rehearseUpdate is follow.Follower.Rehearse.
 func (l *leader) rehearseUpdate(ctx context.Context, a *app.App, v app.ImageVersion, images map[string]string) (works bool, err error) {
 	who := app.PrincipalFromContext(ctx)
-	err = l.forks.WithEngine(ctx, who, func(e *apply.Engine) error { return e.RehearseUpdate(ctx, app.ProjectOf(a.Name), images) })
-	if errors.Is(err, apply.ErrRehearsal) {
+	err = l.forks.WithEngine(ctx, who, func(e *apply.Env) error { return execute.New(e).RehearseUpdate(ctx, app.ProjectOf(a.Name), images) })
+	if errors.Is(err, execute.ErrRehearsal) {
 		l.deploys.Fail(updateRequest(who, a, v), errors.New(apply.FailureText(err)))
 		return false, nil
 	}

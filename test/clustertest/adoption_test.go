@@ -11,6 +11,8 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/apply"
+	"lattice/apply/plan"
+	"lattice/apply/source"
 	"lattice/test/clustertest"
 	"lattice/test/needs"
 	"lattice/test/tier"
@@ -226,11 +228,11 @@ func testStrayWhoseVolumeHasLeft(t *testing.T) {
 
 func TestUpAfterAnAdoptionUploadsTheFilesAgain(t *testing.T) {
 	withOldBackup(t, func(t *testing.T, c oldBackup) {
-		src := apply.Source{Dir: t.TempDir(), Host: "brain"}
+		src := source.Source{Dir: t.TempDir(), Host: "brain"}
 		text := "name: site\nservices: {web: {image: cluster/test, expose: [8080], volumes: ['./compose.yaml:/site.conf:ro']}}"
 		must(0, os.WriteFile(src.Dir+"/compose.yaml", []byte(text), 0o644))(t)
 		up := func() string {
-			return must(composeUp(t.Context(), &apply.Engine{Brain: c.Client, Progress: apply.Silent{}}, src, apply.Options{}))(t)
+			return must(composeUp(t.Context(), &apply.Env{Brain: c.Client, Progress: apply.Silent{}}, src, plan.Options{}))(t)
 		}
 
 		up()

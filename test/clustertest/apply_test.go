@@ -11,6 +11,13 @@ import (
 
 	"lattice/app"
 	"lattice/apply"
+	"lattice/apply/await"
+	"lattice/apply/control"
+	"lattice/apply/execute"
+	"lattice/apply/inspect"
+	"lattice/apply/plan"
+	"lattice/apply/prepare"
+	"lattice/apply/source"
 	"lattice/test/clustertest"
 )
 
@@ -54,10 +61,10 @@ func testApplyDeploysAComposeProject(t *testing.T) {
 
 	write("compose.yaml", shopCompose)
 	write("site.conf", "one")
-	e := &apply.Engine{Brain: c.Client, Progress: apply.Silent{}}
-	src := apply.Source{Dir: dir, Host: "brain", Env: map[string]string{"MEMORY": "200m", "KEY": "first"}}
+	e := &apply.Env{Brain: c.Client, Progress: apply.Silent{}}
+	src := source.Source{Dir: dir, Host: "brain", Env: map[string]string{"MEMORY": "200m", "KEY": "first"}}
 
-	up := func(o apply.Options, want string) {
+	up := func(o plan.Options, want string) {
 		t.Helper()
 		if got, err := composeUp(ctx, e, src, o); err != nil || got != want {
 			t.Fatalf("got %q, %v, want %q", got, err, want)
@@ -65,17 +72,17 @@ func testApplyDeploysAComposeProject(t *testing.T) {
 	}
 	container := func(name string) string { return c.Status(name).Instances[0].GUID }
 
-	up(apply.Options{}, "create db.shop; create migrate.shop; create web.shop")
+	up(plan.Options{}, "create db.shop; create migrate.shop; create web.shop")
 	db, web := container("db.shop"), container("web.shop")
 
-	up(apply.Options{}, "keep db.shop; keep migrate.shop; keep web.shop")
+	up(plan.Options{}, "keep db.shop; keep migrate.shop; keep web.shop")
 	if container("web.shop") != web {
 		t.Error("web has a new container, although nothing has changed")
 	}
 
 	src.Env = map[string]string{"MEMORY": "201m", "KEY": "second"}
 	write("site.conf", "two")
-	up(apply.Options{}, "keep db.shop; keep migrate.shop; update web.shop, Memory, Config file /etc/site.conf, Secret key")
+	up(plan.Options{}, "keep db.shop; keep migrate.shop; update web.shop, Memory, Config file /etc/site.conf, Secret key")
 	if a := c.Status("web.shop").App; a.MemoryMB != 201 || container("web.shop") == web || container("db.shop") != db {
 		t.Errorf("got %d MiB, want 201, and a new container only for web", a.MemoryMB)
 	}
@@ -83,34 +90,34 @@ func testApplyDeploysAComposeProject(t *testing.T) {
 	if _, err := c.SetStopped(ctx, "db.shop", true); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := e.AwaitStopped(ctx, "db.shop"); err != nil {
+	if _, err := await.Stopped(ctx, e, "db.shop"); err != nil {
 		t.Fatal(err)
 	}
-	up(apply.Options{Services: []string{"db"}, UpOptions: apply.UpOptions{Scale: map[string]int{"db": 2}}}, "keep db.shop")
+	up(plan.Options{Services: []string{"db"}, UpOptions: plan.UpOptions{Scale: map[string]int{"db": 2}}}, "keep db.shop")
 	if n := c.Status("db.shop").RunningCount(); n != 2 {
 		t.Errorf("got %d instances of the stopped service, want 2", n)
 	}
 
 	write("compose.yaml", "name: shop\nservices: {db: {image: cluster/test, expose: [8080]}}")
-	up(apply.Options{Prune: true}, "keep db.shop; remove migrate.shop; remove web.shop")
+	up(plan.Options{Prune: true}, "keep db.shop; remove migrate.shop; remove web.shop")
 
-	if err := e.Down(ctx, apply.ComposeProject{Name: "shop"}, apply.DownOptions{}); err != nil {
+	if err := control.Down(ctx, e, source.ComposeProject{Name: "shop"}, control.DownOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	apps, tasks, err := e.Services(ctx, apply.ComposeProject{Name: "shop"}, nil, true)
+	apps, tasks, err := inspect.Services(ctx, e, source.ComposeProject{Name: "shop"}, nil, true)
 	if err != nil || len(tasks) > 0 || slices.ContainsFunc(apps, func(s app.Status) bool { return len(s.Instances) > 0 }) {
 		t.Errorf("after Down: got %v, %v, %v, want nothing", apps, tasks, err)
 	}
 }
 
 // composeUp deploys a project, and returns its steps as text.
-func composeUp(ctx context.Context, e *apply.Engine, src apply.Source, o apply.Options) (string, error) {
-	files, err := apply.Load(ctx, src)
+func composeUp(ctx context.Context, e *apply.Env, src source.Source, o plan.Options) (string, error) {
+	files, err := source.Load(ctx, src)
 	if err != nil {
 		return "", err
 	}
 
-	d, err := e.Prepare(ctx, files, o)
+	d, err := prepare.Files(ctx, e, files, o)
 	if err != nil {
 		return "", err
 	}
@@ -123,5 +130,5 @@ func composeUp(ctx context.Context, e *apply.Engine, src apply.Source, o apply.O
 		}
 		steps = append(steps, text)
 	}
-	return strings.Join(steps, "; "), e.Up(ctx, d)
+	return strings.Join(steps, "; "), execute.New(e).Up(ctx, d)
 }

@@ -10,6 +10,10 @@ import (
 	"lattice/app"
 	"lattice/app/appdiff"
 	"lattice/apply"
+	"lattice/apply/execute"
+	"lattice/apply/plan"
+	"lattice/apply/prepare"
+	"lattice/apply/source"
 	"lattice/test/clustertest"
 	"lattice/test/tier"
 )
@@ -21,15 +25,15 @@ func testSettingsMadeByHandStay(t *testing.T) {
 	ctx := t.Context()
 	c.AddCell("a")
 	c.Program("crash", func(*clustertest.Process) int { return 1 })
-	e := &apply.Engine{Brain: c.Client, Progress: apply.Silent{}}
-	src := apply.Source{Dir: t.TempDir(), Host: "brain", Project: "shop"}
+	e := &apply.Env{Brain: c.Client, Progress: apply.Silent{}}
+	src := source.Source{Dir: t.TempDir(), Host: "brain", Project: "shop"}
 
-	prepare := func(fields string, o apply.Options) *apply.Deployment {
+	prepare := func(fields string, o plan.Options) *plan.Deployment {
 		file := "services: {web: {image: cluster/test, x-lattice: {routes: ['a.example.com:8080']}, " + fields + "}}"
 		must(0, os.WriteFile(filepath.Join(src.Dir, "compose.yaml"), []byte(file), 0o600))(t)
-		return must(e.Prepare(ctx, must(apply.Load(ctx, src))(t), o))(t)
+		return must(prepare.Files(ctx, e, must(source.Load(ctx, src))(t), o))(t)
 	}
-	up := func(fields string) error { return e.Up(ctx, prepare(fields, apply.Options{})) }
+	up := func(fields string) error { return execute.New(e).Up(ctx, prepare(fields, plan.Options{})) }
 	expectByHand := func(when, want string) {
 		t.Helper()
 		time.Sleep(2 * time.Minute)
@@ -45,14 +49,14 @@ func testSettingsMadeByHandStay(t *testing.T) {
 	must(0, up("environment: [A=1]"))(t)
 	expectByHand("at first", "")
 
-	building := prepare("environment: [B=1]", apply.Options{})
+	building := prepare("environment: [B=1]", plan.Options{})
 	a := c.Status("web.shop").App
 	a.MemoryMB = 200
 	a.Env["HAND"] = "1"
 	a.Routes = append(a.Routes, app.Route{Host: "b.example.com"})
 	a.Declared = nil // as from an older client
 	must(c.UpdateApp(ctx, a, app.RolloutOptions{}, false))(t)
-	must(0, e.Up(ctx, building))(t)
+	must(0, execute.New(e).Up(ctx, building))(t)
 	expectByHand("after a change during a deploy", "Memory, Routes, Env HAND")
 
 	if up("command: [crash], environment: [HAND=2]") == nil {
@@ -67,7 +71,7 @@ func testSettingsMadeByHandStay(t *testing.T) {
 	must(0, up("environment: [B=1, HAND=1]"))(t)
 	expectByHand("after the file has taken over a variable", "Memory, Routes")
 
-	must(0, e.Up(ctx, prepare("", apply.Options{Reset: true})))(t)
+	must(0, execute.New(e).Up(ctx, prepare("", plan.Options{Reset: true})))(t)
 	expectByHand("after a reset", "")
 }
 

@@ -7,6 +7,9 @@ import (
 
 	"lattice/app"
 	"lattice/apply"
+	"lattice/apply/control"
+	"lattice/apply/inspect"
+	"lattice/apply/source"
 	"lattice/test/clustertest"
 	"lattice/test/fakehost"
 )
@@ -18,8 +21,8 @@ func testCommandsWaitForALaunch(t *testing.T) {
 	ctx := t.Context()
 	c := clustertest.New(t)
 	cell := c.AddCell("a")
-	engine := apply.Engine{Brain: c.Client, Progress: apply.Silent{}}
-	project := apply.ComposeProject{Name: "shop"}
+	engine := apply.Env{Brain: c.Client, Progress: apply.Silent{}}
+	project := source.ComposeProject{Name: "shop"}
 
 	running := make(chan struct{}, 1)
 	c.Program("unreported", func(p *fakehost.Process) int {
@@ -41,30 +44,30 @@ func testCommandsWaitForALaunch(t *testing.T) {
 	}
 
 	launch("exec", time.Second)
-	if _, err := engine.RunningContainer(ctx, project, "exec", 0); err != nil {
+	if _, err := inspect.RunningContainer(ctx, &engine, project, "exec", 0); err != nil {
 		t.Errorf("exec: %v", err)
 	}
 
 	launch("port", time.Second)
-	_, err := engine.PublishedPort(ctx, project, apply.ComposePort{Service: "port", Port: 80})
+	_, err := inspect.PublishedPort(ctx, &engine, project, inspect.ComposePort{Service: "port", Port: 80})
 	if err == nil || !strings.Contains(err.Error(), "no port 80") {
 		t.Errorf("port: got %v, want a running container without that port", err)
 	}
 
 	launch("pause", time.Second)
-	err = engine.Pause(ctx, project, []string{"pause"}, true)
+	err = control.Pause(ctx, &engine, project, []string{"pause"}, true)
 	if in := c.Status("pause.shop").Instances[0]; err != nil || !in.Paused {
 		t.Errorf("pause: the container is %s, with the error %v", in.ContainerState(), err)
 	}
 
 	launch("kill", time.Second)
-	if found, err := engine.Kill(ctx, project, []string{"kill"}, "SIGKILL", false); err != nil || !found {
+	if found, err := control.Kill(ctx, &engine, project, []string{"kill"}, "SIGKILL", false); err != nil || !found {
 		t.Errorf("kill: found a container: %t, with the error %v", found, err)
 	}
 
 	launch("lost", time.Hour)
 	began := time.Now()
-	_, err = engine.RunningContainer(ctx, project, "lost", 0)
+	_, err = inspect.RunningContainer(ctx, &engine, project, "lost", 0)
 	if err == nil || !strings.Contains(err.Error(), "is not running") || time.Since(began) > 11*time.Second {
 		t.Errorf("without a report: got %v after %v", err, time.Since(began))
 	}

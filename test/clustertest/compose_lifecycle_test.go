@@ -10,6 +10,7 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/apply"
+	"lattice/apply/control"
 	"lattice/test/clustertest"
 	"lattice/test/needs"
 	"lattice/test/tier"
@@ -18,8 +19,8 @@ import (
 // order gives an order to a Compose service, and returns its first instance once that is carried out.
 func order(t *testing.T, c *clustertest.Cluster, name string, action app.OrderAction) app.Instance {
 	t.Helper()
-	e := apply.Engine{Brain: c.Client, Progress: apply.Silent{}}
-	return must(e.Order(t.Context(), name, app.Order{Action: action}))(t).Instances[0]
+	e := apply.Env{Brain: c.Client, Progress: apply.Silent{}}
+	return must(control.Order(t.Context(), &e, name, app.Order{Action: action}))(t).Instances[0]
 }
 
 // createService creates a Compose service with one container that sleeps, or runs a command.
@@ -247,7 +248,7 @@ func testAnonymousVolumesBecomeOrphans(t *testing.T) {
 	order(t, c, "db.shop", app.OrderStart)
 	want("a start without its volume", "name:IN path:IN path:ORPHAN path:ORPHAN")
 
-	e := apply.Engine{Brain: c.Client, Progress: apply.Silent{}}
-	must(0, e.RemoveServices(ctx, []app.Status{c.Status("db.shop")}, nil, true))(t)
+	e := apply.Env{Brain: c.Client, Progress: apply.Silent{}}
+	must(0, control.RemoveServices(ctx, &e, []app.Status{c.Status("db.shop")}, nil, true))(t)
 	want("removing it with its anonymous volume", "name:ORPHAN path:ORPHAN path:ORPHAN")
 }

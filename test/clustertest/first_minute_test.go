@@ -9,6 +9,7 @@ import (
 
 	"lattice/app"
 	"lattice/apply"
+	"lattice/apply/source"
 	"lattice/test/clustertest"
 	"lattice/test/fakehost"
 )
@@ -78,7 +79,7 @@ services:
 	clustertest.Virtual(t, func(t *testing.T) {
 		c := clustertest.New(t)
 		lost := c.AddCell("a")
-		s := shop{c, t, &apply.Engine{Brain: c.Client, Progress: apply.Silent{}}, apply.Source{Dir: t.TempDir(), Host: "laptop"}}
+		s := shop{c, t, &apply.Env{Brain: c.Client, Progress: apply.Silent{}}, source.Source{Dir: t.TempDir(), Host: "laptop"}}
 		s.must(s.up(fmt.Sprintf(file, "serve")))
 
 		s.AddCell("b")

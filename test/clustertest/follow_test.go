@@ -25,6 +25,11 @@ import (
 	"lattice/api/client"
 	"lattice/app"
 	"lattice/apply"
+	"lattice/apply/control"
+	"lattice/apply/execute"
+	"lattice/apply/plan"
+	"lattice/apply/prepare"
+	"lattice/apply/source"
 	"lattice/test/clustertest"
 	"lattice/test/tier"
 )
@@ -198,13 +203,14 @@ func TestFollow(t *testing.T) {
 }
 
 // applies deploys a file, and returns what it did with the first app.
-func (f *following) applies(dir, file, text string) apply.Action {
+func (f *following) applies(dir, file, text string) plan.Action {
 	f.t.Helper()
 	ctx := f.t.Context()
-	e := &apply.Engine{Brain: f.Client, Progress: apply.Silent{}}
+	e := &apply.Env{Brain: f.Client, Progress: apply.Silent{}}
 	must(0, os.WriteFile(filepath.Join(dir, file), []byte(text), 0o600))(f.t)
-	d := must(e.Prepare(ctx, must(apply.Load(ctx, apply.Source{Dir: dir, Paths: []string{file}, Host: "laptop"}))(f.t), apply.Options{}))(f.t)
-	must(e.Run(ctx, d))(f.t)
+	d := must(prepare.Files(ctx, e, must(source.Load(ctx, source.Source{Dir: dir, Paths: []string{file}, Host: "laptop"}))(f.t),
+		plan.Options{}))(f.t)
+	must(execute.New(e).Run(ctx, d))(f.t)
 	return d.Steps[0].Action
 }
 
@@ -222,16 +228,16 @@ func followPattern(f *following) {
 	if a := f.waitRuns("site", newest); a.Image != f.host+"/site:1.10.0" {
 		f.t.Errorf("it runs %s", a.Image)
 	}
-	if got := f.applies(dir, "site.yaml", file); got != apply.Keep {
+	if got := f.applies(dir, "site.yaml", file); got != plan.Keep {
 		f.t.Errorf("the unchanged file: %s", got)
 	}
 
 	f.applies(dir, "site.yaml", file+"follow: 1.x\n")
 	exported := "name: site\nimage: " + f.host + "/site:1.10.0\ndigest: sha256:" + strings.Repeat("0", 64) + "\nfollow: 1.x\n"
-	if got := f.applies(dir, "site.yaml", exported); got != apply.Keep {
+	if got := f.applies(dir, "site.yaml", exported); got != plan.Keep {
 		f.t.Errorf("a file with an earlier digest: %s", got)
 	}
-	if got := f.applies(dir, "site.yaml", file+"follow: 1.x\n"); got != apply.Keep || f.Status("site").App.Digest != newest {
+	if got := f.applies(dir, "site.yaml", file+"follow: 1.x\n"); got != plan.Keep || f.Status("site").App.Digest != newest {
 		f.t.Errorf("the file with the pattern: %s", got)
 	}
 
@@ -396,7 +402,8 @@ services:
 		if a, b := f.Status("db.shop").App, f.Status("web.shop").App; a.Digest != db || b.Digest != web || b.Revision > 2 {
 			t.Errorf("after %s: db runs %s, and web is at revision %d with %s", when, a.PinnedImage(), b.Revision, b.Digest)
 		}
-		must((&apply.Engine{Brain: f.Client, Progress: apply.Silent{}}).Remove(ctx, []string{"web.shop", "db.shop"}, apply.RemoveOptions{}))(t)
+		must(control.Remove(ctx, &apply.Env{Brain: f.Client, Progress: apply.Silent{}}, []string{"web.shop", "db.shop"},
+			control.RemoveOptions{}))(t)
 	}
 }
 

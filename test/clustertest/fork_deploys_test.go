@@ -12,6 +12,12 @@ import (
 	"lattice/api/client"
 	"lattice/app"
 	"lattice/apply"
+	"lattice/apply/control"
+	"lattice/apply/execute"
+	"lattice/apply/inspect"
+	"lattice/apply/plan"
+	"lattice/apply/prepare"
+	"lattice/apply/source"
 	"lattice/test/clustertest"
 	"lattice/test/tier"
 )
@@ -21,16 +27,16 @@ type workbench struct {
 	*clustertest.Cluster
 	apply.Silent
 	t      *testing.T
-	engine apply.Engine
-	source apply.Source
+	engine apply.Env
+	source source.Source
 
 	mu   sync.Mutex
 	said string
 }
 
 func newWorkbench(t *testing.T, c *clustertest.Cluster, who *client.Client) *workbench {
-	w := &workbench{Cluster: c, t: t, source: apply.Source{Dir: t.TempDir(), Host: "laptop", Variables: who.VariableValues}}
-	w.engine = apply.Engine{Brain: who, Progress: w, Force: true}
+	w := &workbench{Cluster: c, t: t, source: source.Source{Dir: t.TempDir(), Host: "laptop", Variables: who.VariableValues}}
+	w.engine = apply.Env{Brain: who, Progress: w, Force: true}
 	must(0, c.PushImage("cluster/shop/web", c.Ready.Token))(t)
 	return w
 }
@@ -52,20 +58,20 @@ func (w *workbench) deploy(project string) (changes string, err error) {
 	src := w.source
 	src.Project = project
 	src.CurrentProject = project
-	d, err := w.engine.Prepare(w.t.Context(), must(apply.Load(w.t.Context(), src))(w.t), apply.Options{Prune: true})
+	d, err := prepare.Files(w.t.Context(), &w.engine, must(source.Load(w.t.Context(), src))(w.t), plan.Options{Prune: true})
 	if err != nil {
 		return "", err
 	}
 
 	for _, s := range d.Steps {
-		if s.Action != apply.Keep {
+		if s.Action != plan.Keep {
 			changes += fmt.Sprintln(s.Action, s.App, s.Changes)
 		}
 	}
 	if len(src.Paths) == 0 {
-		return changes, w.engine.Up(w.t.Context(), d)
+		return changes, execute.New(&w.engine).Up(w.t.Context(), d)
 	}
-	_, err = w.engine.Run(w.t.Context(), d)
+	_, err = execute.New(&w.engine).Run(w.t.Context(), d)
 	return changes, err
 }
 
@@ -88,7 +94,7 @@ func (w *workbench) forkStaging() {
 // watchShop returns a function that checks that the apps and volumes of shop are as they are now.
 func (w *workbench) watchShop() (expectUntouched func()) {
 	read := func() (all []any) {
-		p := must(w.engine.ReadProject(w.t.Context(), "shop"))(w.t)
+		p := must(inspect.Project(w.t.Context(), &w.engine, "shop"))(w.t)
 		for _, s := range p.Apps {
 			all = append(all, s.App.Name, s.App.Revision, s.App.Spec, s.App.Routing, s.Instances[0].GUID)
 		}
@@ -144,16 +150,16 @@ services:
 
 	src := w.source
 	src.CurrentProject = "staging"
-	if _, err := w.engine.Prepare(t.Context(), must(apply.Load(t.Context(), src))(t), apply.Options{}); err == nil {
+	if _, err := prepare.Files(t.Context(), &w.engine, must(source.Load(t.Context(), src))(t), plan.Options{}); err == nil {
 		t.Error("a user who works in the fork can deploy to its parent by accident")
 	}
-	if w.engine.Down(t.Context(), must(apply.OpenProject(t.Context(), src))(t), apply.DownOptions{Volumes: true}) == nil {
+	if control.Down(t.Context(), &w.engine, must(source.OpenProject(t.Context(), src))(t), control.DownOptions{Volumes: true}) == nil {
 		t.Error("a user who works in the fork can take its parent down by accident")
 	}
 
 	src.Project = "staging"
 	for range 2 { // the second time, only the parent has volumes with these names
-		must(0, w.engine.Down(t.Context(), must(apply.OpenFiles(t.Context(), src))(t), apply.DownOptions{Volumes: true}))(t)
+		must(0, control.Down(t.Context(), &w.engine, must(source.OpenFiles(t.Context(), src))(t), control.DownOptions{Volumes: true}))(t)
 	}
 	if strings.Contains(w.said, "store.shop") || !strings.Contains(w.said, "store.staging Removed") {
 		t.Errorf("down has said:\n%s", w.said)

@@ -13,6 +13,10 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/apply"
+	"lattice/apply/execute"
+	"lattice/apply/plan"
+	"lattice/apply/prepare"
+	"lattice/apply/source"
 	"lattice/test/clustertest"
 )
 
@@ -45,19 +49,19 @@ func newWriterProject(t *testing.T) *writerProject {
 }
 
 // deploy applies a file in which each service mounts source.
-func (w *writerProject) deploy(o apply.Options, source string, services ...string) error {
+func (w *writerProject) deploy(o plan.Options, src string, services ...string) error {
 	text := "name: " + w.name + "\nvolumes: {data: {}}\nservices:\n"
 	for _, name := range services {
-		text += fmt.Sprintf("  %s: {image: cluster/test, command: [writer], restart: always, volumes: ['%s:/data']}\n", name, source)
+		text += fmt.Sprintf("  %s: {image: cluster/test, command: [writer], restart: always, volumes: ['%s:/data']}\n", name, src)
 	}
 	w.must(os.WriteFile(filepath.Join(w.dir, "compose.yaml"), []byte(text), 0o600))
 
-	files, err := apply.Load(w.t.Context(), apply.Source{Dir: w.dir, Host: "brain"})
+	files, err := source.Load(w.t.Context(), source.Source{Dir: w.dir, Host: "brain"})
 	w.must(err)
-	e := &apply.Engine{Brain: w.Client, Progress: apply.Silent{}}
-	d, err := e.Prepare(w.t.Context(), files, o)
+	e := &apply.Env{Brain: w.Client, Progress: apply.Silent{}}
+	d, err := prepare.Files(w.t.Context(), e, files, o)
 	if err == nil {
-		_, err = e.Run(w.t.Context(), d)
+		_, err = execute.New(e).Run(w.t.Context(), d)
 	}
 	return err
 }
@@ -85,15 +89,15 @@ func TestOldAndNewNeverOverlap(t *testing.T) {
 			w := newWriterProject(t)
 			ctx := t.Context()
 			w.AddCell("a", "--allow-path", "/srv")
-			w.must(w.deploy(apply.Options{}, source, "db"))
+			w.must(w.deploy(plan.Options{}, source, "db"))
 			_, err := w.Restart(ctx, "db.shop", -1)
 			w.must(err)
 			w.waitOn("db.shop", "a")
 
-			if err := w.deploy(apply.Options{}, source, "postgres"); err == nil || !strings.Contains(err.Error(), "'ltc stop db.shop'") {
+			if err := w.deploy(plan.Options{}, source, "postgres"); err == nil || !strings.Contains(err.Error(), "'ltc stop db.shop'") {
 				t.Fatalf("a rename that leaves the old service: got %v, want a refusal", err)
 			}
-			w.must(w.deploy(apply.Options{Prune: true}, source, "postgres"))
+			w.must(w.deploy(plan.Options{Prune: true}, source, "postgres"))
 
 			// This client doesn't wait for the old service, so the cell has to.
 			renamed := w.Status("postgres.shop").App
@@ -107,7 +111,7 @@ func TestOldAndNewNeverOverlap(t *testing.T) {
 			_, err = w.SetStopped(ctx, "sql.shop", true)
 			w.must(err)
 			w.Wait("sql has stopped", func() bool { return !w.Status("sql.shop").MayWrite() })
-			w.must(w.deploy(apply.Options{}, source, "db"))
+			w.must(w.deploy(plan.Options{}, source, "db"))
 			if _, err := w.SetStopped(ctx, "sql.shop", false); !errors.Is(err, app.ErrConflict) {
 				t.Errorf("starting the former service: got %v, want ErrConflict", err)
 			}
@@ -115,7 +119,7 @@ func TestOldAndNewNeverOverlap(t *testing.T) {
 				t.Errorf("%d containers started beside another writer", n)
 			}
 
-			w.must(w.deploy(apply.Options{}, source, "db", "sql"))
+			w.must(w.deploy(plan.Options{}, source, "db", "sql"))
 			_, err = w.SetStopped(ctx, "sql.shop", false)
 			w.must(err)
 			w.Wait("the services of one file share the data", func() bool { return w.overlaps.Load() == 1 })
@@ -131,11 +135,11 @@ func testServiceStaysWithItsHostPath(t *testing.T) {
 	w := newWriterProject(t)
 	ctx := t.Context()
 	w.AddCell("b", "--allow-path", "/srv")
-	w.must(w.deploy(apply.Options{}, "/srv/db", "db"))
+	w.must(w.deploy(plan.Options{}, "/srv/db", "db"))
 	w.AddCell("a", "--allow-path", "/srv")
 
 	w.must(w.RemoveApp(ctx, "db.shop", false))
-	w.must(w.deploy(apply.Options{}, "/srv/db", "postgres"))
+	w.must(w.deploy(plan.Options{}, "/srv/db", "postgres"))
 	w.waitOn("postgres.shop", "b")
 
 	w.must(w.Drain(ctx, "b", 0))
@@ -156,7 +160,7 @@ func TestSharedPathIsHandedToAnotherCell(t *testing.T) {
 func testSharedPathIsHandedToAnotherCell(t *testing.T) {
 	w := newWriterProject(t)
 	w.AddCell("b", "--allow-path", "/srv:shared")
-	w.must(w.deploy(apply.Options{}, "/srv/db", "db"))
+	w.must(w.deploy(plan.Options{}, "/srv/db", "db"))
 	w.AddCell("a", "--allow-path", "/srv")
 	w.AddCell("c", "--allow-path", "/srv:shared")
 
@@ -174,22 +178,22 @@ func TestRenameWithItsDirectoryAndBack(t *testing.T) {
 func testRenameWithItsDirectoryAndBack(t *testing.T) {
 	w := newWriterProject(t)
 	w.AddCell("a", "--allow-path", "/srv")
-	w.must(w.deploy(apply.Options{}, "/srv/db", "db"))
-	if err := w.deploy(apply.Options{}, "/srv/pg", "pg"); err == nil || !strings.Contains(err.Error(), "'ltc stop db.shop'") {
+	w.must(w.deploy(plan.Options{}, "/srv/db", "db"))
+	if err := w.deploy(plan.Options{}, "/srv/pg", "pg"); err == nil || !strings.Contains(err.Error(), "'ltc stop db.shop'") {
 		t.Fatalf("a rename that leaves the old service: got %v, want a refusal", err)
 	}
-	w.must(w.deploy(apply.Options{Prune: true}, "/srv/pg", "pg"))
+	w.must(w.deploy(plan.Options{Prune: true}, "/srv/pg", "pg"))
 
 	// Going back to a service that has been stopped for its successor starts it again.
 	_, err := w.SetStopped(t.Context(), "pg.shop", true)
 	w.must(err)
 	w.Wait("pg has stopped", func() bool { return !w.Status("pg.shop").MayWrite() })
-	w.must(w.deploy(apply.Options{}, "/srv/pg", "sql"))
-	w.must(w.deploy(apply.Options{Prune: true}, "/srv/pg", "pg"))
+	w.must(w.deploy(plan.Options{}, "/srv/pg", "sql"))
+	w.must(w.deploy(plan.Options{Prune: true}, "/srv/pg", "pg"))
 	w.waitOn("pg.shop", "a")
 
 	w.name = "store"
-	if err := w.deploy(apply.Options{Prune: true}, "/srv/pg", "pg"); err == nil || !strings.Contains(err.Error(), "'ltc stop pg.shop'") {
+	if err := w.deploy(plan.Options{Prune: true}, "/srv/pg", "pg"); err == nil || !strings.Contains(err.Error(), "'ltc stop pg.shop'") {
 		t.Errorf("a renamed project: got %v, want a refusal", err)
 	}
 	if n := w.overlaps.Load(); n > 0 {

@@ -20,6 +20,12 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/apply"
+	"lattice/apply/control"
+	"lattice/apply/execute"
+	"lattice/apply/images"
+	"lattice/apply/plan"
+	"lattice/apply/prepare"
+	"lattice/apply/source"
 	"lattice/test/clustertest"
 )
 
@@ -67,23 +73,23 @@ func testComposeKeepsItsImages(t *testing.T) {
 	c.Brain.Start()
 
 	must(0, os.WriteFile(filepath.Join(dir, "compose.yaml"), []byte("name: shop\nservices: {db: {image: '"+u.host+"/db:1'}}"), 0o600))(t)
-	e := &apply.Engine{Brain: c.Client, Progress: apply.Silent{}}
-	src := apply.Source{Dir: dir, Host: "brain"}
+	e := &apply.Env{Brain: c.Client, Progress: apply.Silent{}}
+	src := source.Source{Dir: dir, Host: "brain"}
 	up := func(when, want string) {
 		t.Helper()
 		before := u.requests.Load()
-		must(composeUp(ctx, e, src, apply.Options{}))(t)
+		must(composeUp(ctx, e, src, plan.Options{}))(t)
 		if got := c.Status("db.shop").App.Digest; got != want || u.requests.Load() != before {
 			t.Fatalf("%s: got %s after %d requests, want %s", when, got, u.requests.Load()-before, want)
 		}
 	}
 
-	must(e.Remove(ctx, []string{"db.shop"}, apply.RemoveOptions{}))(t)
+	must(control.Remove(ctx, e, []string{"db.shop"}, control.RemoveOptions{}))(t)
 	must(c.PruneImages(ctx, api.PruneRequest{}))(t)
 	up("after down and the cleaner", first)
 	up("without a change", first)
 
-	must(0, e.PullServices(ctx, must(apply.OpenFiles(ctx, src))(t), apply.PullOptions{}))(t)
+	must(0, images.PullServices(ctx, e, must(source.OpenFiles(ctx, src))(t), images.PullOptions{}))(t)
 	changed := c.Status("db.shop").App
 	changed.Env = map[string]string{"A": "b"}
 	if got := must(c.UpdateApp(ctx, changed, app.RolloutOptions{}, false))(t); got.Digest != first {
@@ -104,20 +110,20 @@ func testMovedTagInTheCluster(t *testing.T) {
 	ctx := t.Context()
 	c.AddCellOn(amd64, "a")
 	must(0, os.WriteFile(filepath.Join(dir, "web.yaml"), []byte("name: web\nimage: cluster/web"), 0o600))(t)
-	e := &apply.Engine{Brain: c.Client, Progress: apply.Silent{}}
-	src := apply.Source{Dir: dir, Paths: []string{"web.yaml"}}
+	e := &apply.Env{Brain: c.Client, Progress: apply.Silent{}}
+	src := source.Source{Dir: dir, Paths: []string{"web.yaml"}}
 
-	applies := func(digest string, action apply.Action) {
+	applies := func(digest string, action plan.Action) {
 		t.Helper()
-		d := must(e.Prepare(ctx, must(apply.Load(ctx, src))(t), apply.Options{}))(t)
-		must(e.Run(ctx, d))(t)
+		d := must(prepare.Files(ctx, e, must(source.Load(ctx, src))(t), plan.Options{}))(t)
+		must(execute.New(e).Run(ctx, d))(t)
 		if got := c.Status("web").App.Digest; got != digest || d.Steps[0].Action != action {
 			t.Fatalf("got %s and %s, want %s and %s", d.Steps[0].Action, got, action, digest)
 		}
 	}
 
 	first := must(pushFor(c, "cluster/web", amd64))(t)
-	applies(first, apply.Create)
+	applies(first, plan.Create)
 	job := app.Task{App: app.App{Spec: app.Spec{Image: "cluster/web"}}}
 	must(c.CreateSchedule(ctx, app.Schedule{Name: "job", Cron: "@yearly", Task: job}))(t)
 	if must(c.Schedule(ctx, "job"))(t).NewerImage {
@@ -129,8 +135,8 @@ func testMovedTagInTheCluster(t *testing.T) {
 		t.Error("a schedule doesn't say that its tag has moved")
 	}
 
-	applies(second, apply.Update)
-	applies(second, apply.Keep)
+	applies(second, plan.Update)
+	applies(second, plan.Keep)
 
 	chosen := c.Status("web").App
 	chosen.Digest = first

@@ -15,6 +15,10 @@ import (
 	"lattice/api/client"
 	"lattice/app"
 	"lattice/apply"
+	"lattice/apply/execute"
+	"lattice/apply/plan"
+	"lattice/apply/prepare"
+	"lattice/apply/source"
 	"lattice/test/clustertest"
 )
 
@@ -103,13 +107,13 @@ func (c *busyShop) context() context.Context {
 	return client.WithOutput(c.t.Context(), func(line string) { c.note(&c.output, line) })
 }
 
-func (c *busyShop) engine() *apply.Engine {
-	return &apply.Engine{Brain: c.Client, Progress: apply.Silent{}, Force: true}
+func (c *busyShop) engine() *apply.Env {
+	return &apply.Env{Brain: c.Client, Progress: apply.Silent{}, Force: true}
 }
 
-func (c *busyShop) load(version int) *apply.Files {
-	source := apply.Source{Dir: c.dir, Host: "laptop", Env: map[string]string{"V": fmt.Sprint(version)}}
-	return must(apply.Load(c.t.Context(), source))(c.t)
+func (c *busyShop) load(version int) *source.Files {
+	src := source.Source{Dir: c.dir, Host: "laptop", Env: map[string]string{"V": fmt.Sprint(version)}}
+	return must(source.Load(c.t.Context(), src))(c.t)
 }
 
 // inBackground calls work, and returns its result when that has had time to begin.
@@ -127,17 +131,17 @@ func (c *busyShop) upIn(ctx context.Context, version int) <-chan error {
 	files := c.load(version)
 	return inBackground(func() error {
 		e := c.engine()
-		end, err := e.Reserve(ctx, files)
+		end, err := prepare.Reserve(ctx, e, files)
 		if err != nil {
 			return err
 		}
 		defer end()
 
-		d, err := e.Prepare(ctx, files, apply.Options{})
+		d, err := prepare.Files(ctx, e, files, plan.Options{})
 		if err != nil {
 			return err
 		}
-		return e.Up(ctx, d)
+		return execute.New(e).Up(ctx, d)
 	})
 }
 
@@ -227,7 +231,7 @@ func (c *busyShop) testForkWaitsForTheMigration() {
 
 func (c *busyShop) testLostClientDoesNotCancel() {
 	check(c.t, c.StopProject(c.t.Context(), "shop"))
-	end := must(c.engine().Reserve(c.t.Context(), c.load(2)))(c.t)
+	end := must(prepare.Reserve(c.t.Context(), c.engine(), c.load(2)))(c.t)
 
 	ctx, leave := context.WithCancelCause(c.context())
 	start := inBackground(func() error { return c.StartProject(ctx, "shop") })
@@ -244,7 +248,7 @@ func (c *busyShop) testLostClientDoesNotCancel() {
 
 func (c *busyShop) testInterruptCancels() {
 	check(c.t, c.StopProject(c.t.Context(), "shop"))
-	end := must(c.engine().Reserve(c.t.Context(), c.load(2)))(c.t)
+	end := must(prepare.Reserve(c.t.Context(), c.engine(), c.load(2)))(c.t)
 
 	ctx, interrupt := context.WithCancel(c.context())
 	start := inBackground(func() error { return c.StartProject(ctx, "shop") })
@@ -282,12 +286,12 @@ func (c *busyShop) testClaimOutlastsItsLeader() {
 func (c *busyShop) testCancelledReservationChangesNothing() {
 	ctx := c.t.Context()
 	files := c.load(2)
-	defer must(c.engine().Reserve(ctx, files))(c.t)()
-	d := must(c.engine().Prepare(ctx, files, apply.Options{}))(c.t)
+	defer must(prepare.Reserve(ctx, c.engine(), files))(c.t)()
+	d := must(prepare.Files(ctx, c.engine(), files, plan.Options{}))(c.t)
 
 	check(c.t, c.CancelOperation(ctx, c.newest(app.OperationDeploy, app.OperationRunning).ID))
 	time.Sleep(time.Second)
-	if err := c.engine().Up(ctx, d); err == nil || !strings.Contains(err.Error(), "cancelled") {
+	if err := execute.New(c.engine()).Up(ctx, d); err == nil || !strings.Contains(err.Error(), "cancelled") {
 		c.t.Errorf("got %v", err)
 	}
 	c.expectVersion("shop", 1)

@@ -19,6 +19,10 @@ import (
 
 	"lattice/app"
 	"lattice/apply"
+	"lattice/apply/await"
+	"lattice/apply/images"
+	"lattice/apply/plan"
+	"lattice/apply/source"
 	"lattice/test/clustertest"
 )
 
@@ -118,7 +122,7 @@ func testAppsAndTasksGoWhereTheirImageRuns(t *testing.T) {
 	if err != nil || len(dry.Unplaceable) != 1 || dry.Unplaceable[0].Reason != why {
 		t.Errorf("dry run: got %+v, %v", dry.Unplaceable, err)
 	}
-	if err := apply.CheckRoom(dry); err == nil || !strings.Contains(err.Error(), "no suitable cell") {
+	if err := await.CheckRoom(dry); err == nil || !strings.Contains(err.Error(), "no suitable cell") {
 		t.Errorf("dry run: got %v", err)
 	}
 
@@ -189,7 +193,7 @@ func testComposePlatform(t *testing.T) {
 	c.ok(nil, os.WriteFile(filepath.Join(dir, "compose.yaml"), []byte(file), 0o600))
 	up := func() {
 		t.Helper()
-		c.ok(composeUp(t.Context(), &apply.Engine{Brain: c.Client, Progress: log}, apply.Source{Dir: dir, Host: "brain"}, apply.Options{}))
+		c.ok(composeUp(t.Context(), &apply.Env{Brain: c.Client, Progress: log}, source.Source{Dir: dir, Host: "brain"}, plan.Options{}))
 	}
 
 	wantOn := func(cell string) {
@@ -258,7 +262,7 @@ func testBuildsInAMixedCluster(t *testing.T) {
 			Build:    app.Build{Image: image, Builder: app.ClusterImagePrefix + tt.builder, Args: map[string]string{"FAIL": tt.failOn}},
 			MemoryMB: tt.memoryMB,
 		}
-		made, err := (&apply.Engine{Brain: c.Client, Progress: log}).Build(ctx, r, t.TempDir(), apply.BuildTarget{Platforms: tt.only})
+		made, err := images.Build(ctx, &apply.Env{Brain: c.Client, Progress: log}, r, t.TempDir(), images.BuildTarget{Platforms: tt.only})
 		if said := fmt.Sprint(log.text, err); (err != nil) != (tt.want == nil) || !strings.Contains(said, tt.says) {
 			t.Fatalf("%s: got %q, want %q in it", tt.name, said, tt.says)
 		}

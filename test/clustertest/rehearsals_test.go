@@ -22,6 +22,9 @@ import (
 
 	"lattice/app"
 	"lattice/apply"
+	"lattice/apply/control"
+	"lattice/apply/execute"
+	"lattice/apply/inspect"
 	"lattice/test/clustertest"
 	"lattice/test/tier"
 )
@@ -103,7 +106,7 @@ func testARehearsalStopsAMigration(t *testing.T) {
 
 	for _, left := range []string{"rehearsal-2-shop", "rehearsal-3-shop"} {
 		err := up("shop", "strict")
-		if !errors.Is(err, apply.ErrRehearsal) || !strings.Contains(apply.FailureText(err), "ltc fork show "+left) {
+		if !errors.Is(err, execute.ErrRehearsal) || !strings.Contains(apply.FailureText(err), "ltc fork show "+left) {
 			t.Fatalf("got %v, want a failed rehearsal", err)
 		}
 		expectRehearsalForks(t, c, left)
@@ -134,8 +137,8 @@ func testARehearsalStopsAMigration(t *testing.T) {
 	}
 
 	t.Log("a stopped project is started in its fork")
-	must(0, w.engine.StopAll(ctx, must(w.engine.ReadProject(ctx, "shop"))(t)))(t)
-	if err := up("shop", "strict"); !errors.Is(err, apply.ErrRehearsal) {
+	must(0, control.StopAll(ctx, &w.engine, must(inspect.Project(ctx, &w.engine, "shop"))(t)))(t)
+	if err := up("shop", "strict"); !errors.Is(err, execute.ErrRehearsal) {
 		t.Errorf("got %v, want a failed rehearsal", err)
 	}
 
@@ -169,7 +172,7 @@ func testRehearsalsOfImages(t *testing.T) {
 	expectUntouched := w.watchShop()
 
 	push("exit", "1")
-	if _, err := w.deploy("shop"); !errors.Is(err, apply.ErrRehearsal) {
+	if _, err := w.deploy("shop"); !errors.Is(err, execute.ErrRehearsal) {
 		t.Fatalf("got %v, want a failed rehearsal", err)
 	}
 

@@ -19,6 +19,10 @@ import (
 
 	"lattice/app"
 	"lattice/apply"
+	"lattice/apply/execute"
+	"lattice/apply/plan"
+	"lattice/apply/prepare"
+	"lattice/apply/source"
 	"lattice/test/clustertest"
 	"lattice/test/needs"
 	"lattice/test/tier"
@@ -89,10 +93,10 @@ func newMigratingShop(t *testing.T) *migratingShop {
 
 func (s *migratingShop) up(env map[string]string) error {
 	ctx := s.t.Context()
-	engine := apply.Engine{Brain: s.Client, Progress: apply.Silent{}, Force: true}
-	files := must(apply.Load(ctx, apply.Source{Dir: s.dir, Host: "a", Env: env}))(s.t)
+	engine := apply.Env{Brain: s.Client, Progress: apply.Silent{}, Force: true}
+	files := must(source.Load(ctx, source.Source{Dir: s.dir, Host: "a", Env: env}))(s.t)
 	defer time.Sleep(10 * time.Second)
-	return engine.Up(ctx, must(engine.Prepare(ctx, files, apply.Options{}))(s.t))
+	return execute.New(&engine).Up(ctx, must(prepare.Files(ctx, &engine, files, plan.Options{}))(s.t))
 }
 
 func (s *migratingShop) expectSchema(want string) {

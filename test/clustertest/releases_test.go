@@ -14,6 +14,10 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/apply"
+	"lattice/apply/execute"
+	"lattice/apply/plan"
+	"lattice/apply/prepare"
+	"lattice/apply/source"
 	"lattice/test/clustertest"
 	"lattice/test/gittest"
 	"lattice/test/tier"
@@ -23,8 +27,8 @@ import (
 type releasing struct {
 	*clustertest.Cluster
 	t      *testing.T
-	engine apply.Engine
-	source apply.Source
+	engine apply.Env
+	source source.Source
 	image  string // of web; by digest, as after a build
 }
 
@@ -65,8 +69,8 @@ func TestReleases(t *testing.T) {
 			clustertest.Virtual(t, func(t *testing.T) {
 				c := clustertest.NewWithCell(t)
 				must(0, c.PushImage("cluster/shop/web", c.Ready.Token))(t)
-				r := &releasing{Cluster: c, t: t, source: apply.Source{Dir: t.TempDir(), Host: "a"}}
-				r.engine = apply.Engine{Brain: c.Client, Progress: apply.Silent{}, Force: true}
+				r := &releasing{Cluster: c, t: t, source: source.Source{Dir: t.TempDir(), Host: "a"}}
+				r.engine = apply.Env{Brain: c.Client, Progress: apply.Silent{}, Force: true}
 				r.image = "cluster/shop/web@" + must(c.ImageTags(t.Context(), "shop", "cluster/shop/web"))(t)[0].Digest
 				r.up(1, "")
 				test(r)
@@ -75,17 +79,17 @@ func TestReleases(t *testing.T) {
 	}
 }
 
-func (r *releasing) prepare(version int, command, more string) *apply.Deployment {
+func (r *releasing) prepare(version int, command, more string) *plan.Deployment {
 	r.t.Helper()
 	must(0, os.WriteFile(filepath.Join(r.source.Dir, "compose.yaml"), fmt.Appendf(nil, releasedFile, command, more), 0o600))(r.t)
 	r.source.Env = map[string]string{"V": fmt.Sprint(version), "IMAGE": r.image}
-	files := must(apply.Load(r.t.Context(), r.source))(r.t)
-	return must(r.engine.Prepare(r.t.Context(), files, apply.Options{Prune: true}))(r.t)
+	files := must(source.Load(r.t.Context(), r.source))(r.t)
+	return must(prepare.Files(r.t.Context(), &r.engine, files, plan.Options{Prune: true}))(r.t)
 }
 
 func (r *releasing) up(version int, more string) {
 	r.t.Helper()
-	must(0, r.engine.Up(r.t.Context(), r.prepare(version, "serve", more)))(r.t)
+	must(0, execute.New(&r.engine).Up(r.t.Context(), r.prepare(version, "serve", more)))(r.t)
 	time.Sleep(5 * time.Second)
 }
 
@@ -163,7 +167,7 @@ func releaseFailsAsAWhole(r *releasing) {
 	r.expectNewest(1, app.DeploySucceeded)
 
 	r.source.Host = "b"
-	if err := r.engine.Up(r.t.Context(), r.prepare(2, "exit, '3'", extraService)); err == nil {
+	if err := execute.New(&r.engine).Up(r.t.Context(), r.prepare(2, "exit, '3'", extraService)); err == nil {
 		r.t.Fatal("a broken worker was deployed")
 	}
 	r.expect(1)
@@ -172,10 +176,10 @@ func releaseFailsAsAWhole(r *releasing) {
 
 func releaseFailsAfterItsCommand(r *releasing) {
 	r.engine.NoWait = true
-	must(r.engine.Run(r.t.Context(), r.prepare(2, "serve", "")))(r.t)
+	must(execute.New(&r.engine).Run(r.t.Context(), r.prepare(2, "serve", "")))(r.t)
 	r.expectNewest(2, app.DeploySucceeded)
 
-	must(r.engine.Run(r.t.Context(), r.prepare(3, "exit, '3'", "")))(r.t)
+	must(execute.New(&r.engine).Run(r.t.Context(), r.prepare(3, "exit, '3'", "")))(r.t)
 	r.expectNewest(3, app.DeployFailed)
 	r.expect(2)
 	r.Wait("there is an alert", func() bool {
@@ -200,8 +204,8 @@ func releaseLosesItsClient(r *releasing) {
 
 func releaseIsRepeated(r *releasing) {
 	r.beginHalf()
-	files := must(apply.Load(r.t.Context(), r.source))(r.t)
-	must(r.engine.Reserve(r.t.Context(), files))(r.t)() // waits until the brain has undone the lost release
+	files := must(source.Load(r.t.Context(), r.source))(r.t)
+	must(prepare.Reserve(r.t.Context(), &r.engine, files))(r.t)() // waits until the brain has undone the lost release
 	r.up(2, "")
 	time.Sleep(2 * app.ReleaseLease)
 	r.expect(2)

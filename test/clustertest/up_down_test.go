@@ -11,6 +11,12 @@ import (
 
 	"lattice/app"
 	"lattice/apply"
+	"lattice/apply/await"
+	"lattice/apply/control"
+	"lattice/apply/execute"
+	"lattice/apply/plan"
+	"lattice/apply/prepare"
+	"lattice/apply/source"
 	"lattice/test/clustertest"
 )
 
@@ -18,14 +24,14 @@ import (
 type shop struct {
 	*clustertest.Cluster
 	t      *testing.T
-	engine *apply.Engine
-	source apply.Source
+	engine *apply.Env
+	source source.Source
 }
 
 func newShop(t *testing.T) shop {
 	c := clustertest.New(t)
 	c.AddCell("a")
-	return shop{c, t, &apply.Engine{Brain: c.Client, Progress: apply.Silent{}}, apply.Source{Dir: t.TempDir(), Host: "laptop"}}
+	return shop{c, t, &apply.Env{Brain: c.Client, Progress: apply.Silent{}}, source.Source{Dir: t.TempDir(), Host: "laptop"}}
 }
 
 func (s shop) write(services string) {
@@ -37,7 +43,7 @@ func (s shop) write(services string) {
 
 func (s shop) up(services string) error {
 	s.write(services)
-	_, err := composeUp(s.t.Context(), s.engine, s.source, apply.Options{})
+	_, err := composeUp(s.t.Context(), s.engine, s.source, plan.Options{})
 	return err
 }
 
@@ -48,8 +54,8 @@ func (s shop) must(err error) {
 	}
 }
 
-func (s shop) project() apply.ComposeProject {
-	p, err := apply.OpenProject(s.t.Context(), s.source)
+func (s shop) project() source.ComposeProject {
+	p, err := source.OpenProject(s.t.Context(), s.source)
 	s.must(err)
 	return p
 }
@@ -111,7 +117,7 @@ func testUpTakesOverAnOldProject(t *testing.T) {
 
 	_, err := s.CreateTask(ctx, app.Task{Name: old.Name, App: old})
 	s.must(err)
-	_, err = s.engine.FollowTask(ctx, old.Name)
+	_, err = await.Task(ctx, s.engine, old.Name)
 	s.must(err)
 	before := s.volumes()
 	s.must(s.up(`services:
@@ -125,7 +131,7 @@ volumes: {data: }`))
 		t.Errorf("got the volumes %v, want %v", now, before)
 	}
 
-	s.must(s.engine.Down(ctx, apply.ComposeProject{Name: "shop"}, apply.DownOptions{Volumes: true}))
+	s.must(control.Down(ctx, s.engine, source.ComposeProject{Name: "shop"}, control.DownOptions{Volumes: true}))
 	if now := s.volumes(); len(now) != 1 || now["unknown"] == "" {
 		t.Errorf("got the volumes %v, want only the one that no file has declared", now)
 	}
@@ -151,13 +157,13 @@ volumes: {data: , outside: {external: true}}`
 	}
 
 	s.must(s.up(file))
-	check("down -v", s.engine.Down(ctx, s.project(), apply.DownOptions{Volumes: true}))
+	check("down -v", control.Down(ctx, s.engine, s.project(), control.DownOptions{Volumes: true}))
 	s.must(s.up(file))
-	_, err := s.engine.Remove(ctx, []string{"db.shop"}, apply.RemoveOptions{Volumes: true})
+	_, err := control.Remove(ctx, s.engine, []string{"db.shop"}, control.RemoveOptions{Volumes: true})
 	check("remove --volumes", err)
-	check("down -v without a file", s.engine.Down(ctx, apply.ComposeProject{Name: "shop"}, apply.DownOptions{Volumes: true}))
+	check("down -v without a file", control.Down(ctx, s.engine, source.ComposeProject{Name: "shop"}, control.DownOptions{Volumes: true}))
 	s.must(s.up("services: {tests: {image: cluster/test, volumes: [files:/files]}}\nvolumes: {files: }"))
-	check("down -v of a file that has a volume of that name", s.engine.Down(ctx, s.project(), apply.DownOptions{Volumes: true}))
+	check("down -v of a file that has a volume of that name", control.Down(ctx, s.engine, s.project(), control.DownOptions{Volumes: true}))
 }
 
 func TestAFailedServiceEndsInTheForegroundAndComesBackOtherwise(t *testing.T) {
@@ -170,12 +176,12 @@ func testAFailedServiceEndsInTheForegroundAndComesBackOtherwise(t *testing.T) {
 	var runs atomic.Int32
 	s.Program("tests", func(p *clustertest.Process) int { runs.Add(1); p.Println("failed"); return 5 })
 	s.write("services: {db: {image: cluster/test}, tests: {image: cluster/test, command: [tests], depends_on: [db]}}")
-	files, err := apply.Load(ctx, s.source)
+	files, err := source.Load(ctx, s.source)
 	s.must(err)
-	d, err := s.engine.Prepare(ctx, files, apply.Options{Services: []string{"tests"}})
+	d, err := prepare.Files(ctx, s.engine, files, plan.Options{Services: []string{"tests"}})
 	s.must(err)
 	var told []string
-	code, err := s.engine.UpAttached(ctx, d, apply.Attachment{
+	code, err := execute.New(s.engine).UpAttached(ctx, d, execute.Attachment{
 		AbortOnExit: true, Line: func(l app.LogLine) error { told = append(told, l.Text); return nil },
 		Exited: func(in app.Instance, _ bool) { told = append(told, in.App) },
 	})

@@ -11,6 +11,10 @@ import (
 
 	"lattice/app"
 	"lattice/apply"
+	"lattice/apply/execute"
+	"lattice/apply/plan"
+	"lattice/apply/prepare"
+	"lattice/apply/source"
 	"lattice/test/clustertest"
 )
 
@@ -44,13 +48,13 @@ func testUpNamesAWrongPort(t *testing.T) {
 		return 0
 	})
 
-	e := &apply.Engine{Brain: c.Client}
-	prepare := func(project, others string) *apply.Deployment {
-		src := apply.Source{Dir: t.TempDir(), Host: "laptop", Project: project}
+	e := &apply.Env{Brain: c.Client}
+	prepare := func(project, others string) *plan.Deployment {
+		src := source.Source{Dir: t.TempDir(), Host: "laptop", Project: project}
 		const file = "services: {web: {image: cluster/test, command: astray, x-lattice: {routes: ['%s.example.com:80']}}, %s}"
 		must(0, os.WriteFile(filepath.Join(src.Dir, "compose.yaml"), fmt.Appendf(nil, file, project, others), 0o600))(t)
 		e.Progress = &transcript{}
-		return must(e.Prepare(ctx, must(apply.Load(ctx, src))(t), apply.Options{}))(t)
+		return must(prepare.Files(ctx, e, must(source.Load(ctx, src))(t), plan.Options{}))(t)
 	}
 	expectOnce := func(want string) {
 		t.Helper()
@@ -59,14 +63,14 @@ func testUpNamesAWrongPort(t *testing.T) {
 		}
 	}
 
-	must(0, e.Up(ctx, prepare("alone", "")))(t)
+	must(0, execute.New(e).Up(ctx, prepare("alone", "")))(t)
 	expectOnce("'ltc explain web.alone'")
 
-	must(0, e.Up(ctx, prepare("several", `job: {image: cluster/test, command: slow},
+	must(0, execute.New(e).Up(ctx, prepare("several", `job: {image: cluster/test, command: slow},
 		late: {image: cluster/test, depends_on: {job: {condition: service_completed_successfully}}}`)))(t)
 	expectOnce("nothing listens on port 80, but")
 
-	quiet := apply.Attachment{Line: func(app.LogLine) error { return nil }, Exited: func(app.Instance, bool) {}}
-	must(e.UpAttached(ctx, prepare("attached", ""), quiet))(t)
+	quiet := execute.Attachment{Line: func(app.LogLine) error { return nil }, Exited: func(app.Instance, bool) {}}
+	must(execute.New(e).UpAttached(ctx, prepare("attached", ""), quiet))(t)
 	expectOnce("nothing listens on port 80, but")
 }

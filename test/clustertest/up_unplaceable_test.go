@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lattice/apply"
+	"lattice/apply/plan"
 )
 
 func TestUpGivesUpIfTheOnlyPossibleCellIsUnfit(t *testing.T) {
@@ -28,7 +29,7 @@ services:
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
 				s.write(fmt.Sprintf(file, tie, true, 2))
-				_, err := composeUp(ctx, s.engine, s.source, apply.Options{})
+				_, err := composeUp(ctx, s.engine, s.source, plan.Options{})
 				if _, failed := errors.AsType[*apply.Failure](err); !failed || ctx.Err() != nil {
 					t.Fatalf("got %v, want a failure within a minute: %+v", err, s.Status("web.shop").Instances)
 				}

@@ -12,6 +12,10 @@ import (
 	"lattice/api/client"
 	"lattice/app"
 	"lattice/apply"
+	"lattice/apply/execute"
+	"lattice/apply/plan"
+	"lattice/apply/prepare"
+	"lattice/apply/source"
 	"lattice/test/clustertest"
 	"lattice/test/tier"
 )
@@ -24,9 +28,9 @@ func upAndDelete(t *testing.T, c *client.Client, files map[string]string) {
 		must(0, os.WriteFile(filepath.Join(dir, name), []byte(content), 0o644))(t)
 	}
 
-	e := apply.Engine{Brain: c, Progress: apply.Silent{}, Force: true}
-	loaded := must(apply.Load(t.Context(), apply.Source{Dir: dir, Project: "shop", Host: "laptop", Variables: c.VariableValues}))(t)
-	must(0, e.Up(t.Context(), must(e.Prepare(t.Context(), loaded, apply.Options{}))(t)))(t)
+	e := apply.Env{Brain: c, Progress: apply.Silent{}, Force: true}
+	loaded := must(source.Load(t.Context(), source.Source{Dir: dir, Project: "shop", Host: "laptop", Variables: c.VariableValues}))(t)
+	must(0, execute.New(&e).Up(t.Context(), must(prepare.Files(t.Context(), &e, loaded, plan.Options{}))(t)))(t)
 	must(0, os.RemoveAll(dir))(t)
 }
 

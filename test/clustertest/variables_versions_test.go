@@ -9,6 +9,10 @@ import (
 
 	"lattice/app"
 	"lattice/apply"
+	"lattice/apply/execute"
+	"lattice/apply/plan"
+	"lattice/apply/prepare"
+	"lattice/apply/source"
 	"lattice/test/clustertest"
 	"lattice/test/tier"
 )
@@ -46,13 +50,13 @@ func TestVariablesChangeNothingElse(t *testing.T) {
 	})
 
 	up := func(name, value string, services ...string) error {
-		e := apply.Engine{Brain: c.Client, Progress: apply.Silent{}, Force: true}
-		source := apply.Source{Dir: dir, Host: "a", Env: map[string]string{name: value}, Variables: c.VariableValues}
+		e := apply.Env{Brain: c.Client, Progress: apply.Silent{}, Force: true}
+		src := source.Source{Dir: dir, Host: "a", Env: map[string]string{name: value}, Variables: c.VariableValues}
 		defer c.Wait("the seed has run", func() bool {
 			s := c.Status("seed.shop")
 			return len(s.Instances) == 1 && s.Instances[0].Revision == s.App.Revision && s.Instances[0].Succeeded()
 		})
-		return e.Up(ctx, must(e.Prepare(ctx, must(apply.Load(ctx, source))(t), apply.Options{Services: services}))(t))
+		return execute.New(&e).Up(ctx, must(prepare.Files(ctx, &e, must(source.Load(ctx, src))(t), plan.Options{Services: services}))(t))
 	}
 	set := func(name, value string, want app.DeployState, text string) {
 		t.Helper()

@@ -1,0 +1,49 @@
+package await
+
+import (
+	"fmt"
+	"sync"
+
+	"lattice/app"
+	"lattice/apply"
+)
+
+// PortWarnings names each wrong port of a service once, however many waits see it. The zero value is ready for concurrent use.
+type PortWarnings struct{ said sync.Map }
+
+// Update warns of what is new in s. If w is nil, it does nothing.
+func (w *PortWarnings) Update(p apply.Progress, s app.Status) {
+	if w == nil {
+		return
+	}
+
+	for _, text := range WrongPorts(s) {
+		if _, said := w.said.LoadOrStore(text, true); !said {
+			p.Warn("%s", text)
+		}
+	}
+}
+
+// WrongPorts describes the ports for which the newest version of a service listens somewhere else, and what its update waits for.
+func WrongPorts(s app.Status) (texts []string) {
+	for _, in := range CurrentContainers(s) {
+		before := len(texts)
+		for _, c := range in.ClosedPorts {
+			if !c.IsMisplaced() || len(s.App.Ports) == 0 {
+				continue
+			}
+
+			advice := fmt.Sprintf("have it listen on 0.0.0.0:%d", c.Port)
+			if c.Instead.IsPublic() {
+				advice += ", or correct the port in the Compose file"
+			}
+			texts = append(texts, fmt.Sprintf("%s: %s; unless it's still starting, %s", s.App.Name, c, advice))
+		}
+
+		isAwaited := in.Settling && (in.Cause == app.CauseStarting || in.Cause == app.CauseAtWork)
+		if isAwaited && len(texts) == before {
+			texts = append(texts, fmt.Sprintf("the new version of %s is %s", s.App.Name, in.Reason))
+		}
+	}
+	return texts
+}

@@ -1,0 +1,211 @@
+package directories
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+
+	"lattice/app"
+	"lattice/apply"
+	"lattice/apply/source"
+)
+
+// A directoryTurn copies a mounted directory into a new volume, which the services use from then on.
+type directoryTurn struct {
+	name       string // as in app.Conversion
+	from, to   app.Volume
+	cell       string
+	project    string
+	privileged bool             // only the machine's root may be able to read the files
+	users      []string         // the apps that mount the directory
+	leftover   app.VolumeStatus // the volume of an attempt that didn't get to the end; zero: none
+}
+
+func (t directoryTurn) key() app.VolumeKey { return (&directory{project: t.project}).key(t.to.Source) }
+
+// helper returns the workload of a task on the directory's cell.
+func (t directoryTurn) helper(mounts []app.Volume, args ...string) app.App {
+	a := helperApp(helperName(app.NewGUID(), t.project), t.cell, mounts, args...)
+	a.Privileged = t.privileged
+	return a
+}
+
+// turnedName returns the ComposeName of the volume that d is turned into.
+func (d *directory) turnedName() string {
+	return cmp.Or(d.stored.ComposeName, app.Conversion{Name: d.name}.ComposeName())
+}
+
+// IsConverted reports whether a volume was made from a mounted directory.
+func IsConverted(v app.VolumeStatus) bool { return app.IsConversionName(v.ComposeName) }
+
+// isUnfinished reports whether v was made for a conversion with this ComposeName, and no app has ever had it.
+func isUnfinished(v app.VolumeStatus, composeName string) bool {
+	return v.ComposeName == composeName && !v.Directory && len(v.Apps) == 0
+}
+
+// recallConversions looks for converted directories whose volumes were removed. A volume that has been restored since
+// counts again, and is marked in b.state. Otherwise the user is told that the original is out of date.
+func (b *binder) recallConversions() {
+	for _, project := range slices.Sorted(maps.Keys(b.records)) {
+		for _, r := range b.records[project] {
+			if r.Conversion == "" {
+				continue
+			}
+
+			key := (&directory{project: project}).key(r.Volume)
+			id := apply.FindVolume(b.state.Volumes, key).ID
+			i := slices.IndexFunc(b.state.Volumes, func(v app.VolumeStatus) bool { return v.ID == id && v.State != app.VolumeSpare })
+			wasMovedBack := slices.ContainsFunc(b.records[project], func(o app.DirectoryUse) bool { return o.WasMovedFrom(r) })
+			switch {
+			case i < 0 && r.App != "" && !wasMovedBack:
+				b.remind("%s may be out of date: it was turned into the volume %s, which has been removed", r.Name, key)
+			case i >= 0 && b.state.Volumes[i].ComposeName == "":
+				b.state.Volumes[i].ComposeName = r.Conversion
+				b.state.Volumes[i].Directory = true
+			}
+		}
+	}
+}
+
+// remindOfUnconverted says why source.VolumeDirectories leaves written parts of the project's directory mounted.
+func (b *binder) remindOfUnconverted() {
+	for _, d := range b.directories {
+		switch {
+		case b.Source.Directories != source.VolumeDirectories || d.cell == "" || !d.isWritten() || b.keepsMounted(d.name) || b.Leaves(d.name):
+		case d.file:
+			b.remind("%s stays mounted, because it is a single file: 'ltc compose stop' and 'ltc compose up -d --directories copy' "+
+				"move it into a volume", d.name)
+		default:
+			b.remind("%s stays mounted, because %s", d.name, notMountedYet)
+		}
+	}
+}
+
+// checkTurned returns an error if either a directory or the volume made from that directory could have the newer data.
+// That is the case if 'up' was interrupted between two services, or a service was rolled back.
+func (b *binder) checkTurned(d *directory, last app.DirectoryUse, wasMounted bool) error {
+	if wasMounted && !b.Leaves(last.Name) {
+		return &apply.Failure{
+			Kind: apply.BadInput,
+			Err:  fmt.Errorf("%s was turned into the volume %s, but a service has mounted it since", d.name, d.stored.VolumeKey),
+			Hint: fmt.Sprintf("keep using the volume by running 'ltc compose up -d --leave-data %s', or switch to the directory by "+
+				"stopping the services and running 'ltc volume remove %s'", apply.ShellWord(last.Name), d.stored.VolumeKey),
+		}
+	}
+	b.note("%s has been turned into the volume %s: the services don't see the directory", d.name, d.stored.VolumeKey)
+	return nil
+}
+
+// shouldTurn reports whether the mode asks for a volume in place of the mounted directory recorded in last. An upload
+// would lose the owners of the files, and any data that the services write before being replaced.
+func (b *binder) shouldTurn(d *directory, last app.DirectoryUse) bool {
+	if d.file || !d.isWritten() || b.Leaves(last.Name) || b.keepsMounted(d.name) {
+		return false
+	}
+	isHere := last.Cell == b.layout.local.cell && last.Dir == d.checkout
+	return b.Source.Directories == source.VolumeDirectories || (b.Source.Directories == source.CopyDirectories && isHere)
+}
+
+// planTurn adds a directoryTurn to the files and sets d.turned, unless the user declines.
+// The directories in d become parts of its volume.
+func (b *binder) planTurn(d *directory, last app.DirectoryUse) error {
+	refuse := func(format string, args ...any) error {
+		return apply.Fail(apply.BadInput, fmt.Errorf("can't turn %s into a volume: %s", d.name, fmt.Sprintf(format, args...)))
+	}
+	if d.stored.ID != "" {
+		return refuse("the volume %s has an older copy: if you no longer need it, run 'ltc volume remove %[1]s'", d.stored.VolumeKey)
+	}
+	for _, outer := range b.directories {
+		if outer.contains(d) && outer.cell != "" && b.keepsMounted(outer.name) {
+			b.declined = append(b.declined, d.name)
+			b.remind("%s stays mounted, because it is in %s, which stays mounted", d.name, outer.name)
+			return nil
+		}
+		if outer.contains(d) && outer.cell != "" {
+			return refuse("it is in %s, which would stay mounted: use --directories copy", outer.name)
+		}
+	}
+
+	source := path.Join(last.Dir, d.name)
+	u := d.uses[0]
+	u.ReadOnly = true // a container that can write to it couldn't copy set-ID bits
+	m, refusal, err := b.ask(d.project, []bindUse{u}, mounting{cell: last.Cell})
+	if err == nil && refusal == "" && m.volumes[true].Source != source {
+		refusal = "the services mount " + source + ", so run this in that project's directory"
+	}
+	if err != nil {
+		return err
+	}
+	if refusal != "" {
+		return refuse("%s", refusal)
+	}
+
+	d.turned = true
+	if err := b.nameVolume(d); err != nil {
+		return err
+	}
+
+	d.turned, err = b.offerTurn(directoryTurn{
+		name:    d.name,
+		cell:    last.Cell,
+		project: d.project,
+		from:    m.volumes[true],
+		to:      app.Volume{Source: d.volume, ComposeName: d.turnedName()},
+	})
+	if !d.turned {
+		d.volume = ""
+	}
+	return err
+}
+
+// offerTurn completes t, and adds it to the files if the user agrees.
+func (b *binder) offerTurn(t directoryTurn) (chosen bool, err error) {
+	t.from.Path = "/from"
+	t.to.Path = "/to"
+	t.to.Shared = true
+	t.to.NoCopy = true
+	t.leftover = apply.FindVolume(b.state.Volumes, t.key())
+	if t.leftover.Converting.Writer == app.WrittenByRestore {
+		return false, apply.Fail(apply.BadInput, fmt.Errorf("can't turn %s into a volume, because that would replace the data "+
+			"that was restored to %s: if you no longer need it, run 'ltc volume remove %[2]s'", t.name, t.leftover.VolumeKey))
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(b.live)) {
+		a := b.live[name]
+		isConcerned := a.HasGrants() || app.ProjectOf(name) == t.project
+		if isConcerned && mountsPath(a, t.from.Source) {
+			t.users = append(t.users, name)
+		}
+	}
+
+	if b.Source.Directories == source.VolumeDirectories {
+		if chosen, err := b.choose(t); !chosen {
+			b.declined = append(b.declined, t.name)
+			return false, err
+		}
+	}
+
+	b.layout.turns = append(b.layout.turns, t)
+	b.layout.local.carried = append(b.layout.local.carried, t.from.Data("", 0))
+	b.note("%s is turned into the volume %s; the directory is left as it is, and changes to it no longer reach the services",
+		t.name, t.key())
+	b.note("'%s up -d --directories mount' moves the data back", apply.ComposeCommand(t.project))
+	return true, nil
+}
+
+// turnIntoVolume lets a task copy a directory whose users are stopped.
+func turnIntoVolume(ctx context.Context, e *apply.Env, t directoryTurn) error {
+	e.Progress.Info("Copying %s into the volume %s", t.from.Source, t.to.Source)
+	if t.leftover.ID != "" {
+		if err := e.Brain.RemoveVolume(ctx, t.leftover.ID); err != nil {
+			return err
+		}
+	}
+
+	owner := fmt.Sprintf("%d:%d", t.from.Grant.UID, t.from.Grant.GID)
+	_, err := runHelper(ctx, e, t.helper([]app.Volume{t.from, t.to}, "copy", t.from.Path, t.to.Path, owner), "")
+	return err
+}

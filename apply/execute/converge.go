@@ -1,0 +1,494 @@
+package execute
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"lattice/app"
+	"lattice/app/appdiff"
+	"lattice/apply"
+	"lattice/apply/await"
+	"lattice/apply/control"
+	"lattice/apply/inspect"
+	"lattice/apply/manifest"
+	"lattice/apply/plan"
+)
+
+// A convergence carries out the steps of Compose services. Each step has a goroutine, which only waits for the
+// service's dependencies.
+type convergence struct {
+	*Executor
+	plan.UpOptions
+	services []*service // in dependency order
+
+	// applying is set for Executor.Run, which leaves unchanged services alone, and then waits for the rest.
+	applying bool
+
+	restarting bool // containers that run are stopped, and started again
+
+	release  *release // only of Up
+	attached bool     // Up runs in the foreground
+
+	isConverting bool // Up has stopped services to convert their directories
+
+	stopped []plan.Handover // whose predecessors this command has stopped
+
+	output sync.Mutex         // keeps the lines that announce a step together
+	giveUp context.CancelFunc // ends the waits for dependencies and for health
+}
+
+// A service is a Step that is being carried out. The service's goroutine sets the fields, including the step's, before
+// closing ordered. After that, the goroutine only sets startErr before closing started, and plan.Step.Err before closing
+// done.
+type service struct {
+	*plan.Step
+	ordered chan struct{} // the brain knows all that the service has to do, or never will
+	started chan struct{} // its containers have started, or never will
+	done    chan struct{} // the new version has also replaced the old version, if any
+
+	sent     bool   // the brain has accepted the step
+	start    bool   // containers that don't run are started
+	launched bool   // containers were told to start, so plan.Step.Have is outdated
+	rollout  uint64 // the revision that replaces a running revision, or 0
+	startErr error
+
+	ports await.PortWarnings
+}
+
+// errSkipped is the error of a service that didn't start because another one has failed, whose error says why.
+var errSkipped = errors.New("another service has failed")
+
+func newConvergence(e *Executor, d *plan.Deployment, applying bool) *convergence {
+	c := &convergence{Executor: e, UpOptions: d.Options.UpOptions, applying: applying}
+	for i := range d.Steps {
+		if s := &d.Steps[i]; s.IsApp() && (s.Want.Compose || !applying) {
+			c.services = append(c.services, &service{
+				Step:    s,
+				start:   !c.NoStart && !c.leaves(s),
+				ordered: make(chan struct{}),
+				started: make(chan struct{}),
+				done:    make(chan struct{}),
+			})
+		}
+	}
+
+	if applying {
+		c.AwaitHealth = !e.NoWait
+		c.startOnlyChanged(d.Files != nil && d.Files.IsStored())
+	}
+	return c
+}
+
+// leaves reports whether only the dependencies of a step are wanted.
+func (c *convergence) leaves(s *plan.Step) bool { return c.DepsOnly && s.Named }
+
+// startOnlyChanged limits the starts to changed services, and to one-shot services that have failed or that a changed
+// service waits for. With keepStopped, only the latter is a reason to start a stopped service.
+func (c *convergence) startOnlyChanged(keepStopped bool) {
+	needed := map[string]bool{}
+	for _, s := range slices.Backward(c.services) {
+		failed := slices.ContainsFunc(s.Have.Instances, func(in app.Instance) bool { return !in.Succeeded() })
+		s.start = (s.HasChanges() && !s.Have.App.Stopped) || (s.OneShot && (needed[s.App] || failed || s.HasChanges()))
+		neverRan := len(s.Have.Instances) > 0 && !slices.ContainsFunc(s.Have.Instances, func(in app.Instance) bool {
+			return in.ContainerState() != app.ContainerCreated
+		})
+		s.start = s.start || neverRan // a dependency failed last time
+		s.start = s.start || (s.MustRun && s.Have.App.Stopped)
+		if keepStopped && s.Have.App.Stopped {
+			s.start = s.OneShot && needed[s.App]
+		}
+
+		for _, d := range s.DependsOn {
+			needed[d.App] = needed[d.App] || needed[s.App] || s.start
+		}
+	}
+}
+
+// find returns the service of an app, or nil if the deployment doesn't cover it.
+func (c *convergence) find(name string) *service {
+	if i := slices.IndexFunc(c.services, func(s *service) bool { return s.App == name }); i >= 0 {
+		return c.services[i]
+	}
+	return nil
+}
+
+// haltOutdated stops the services that change and have no old version to keep. Their new containers then wait for their
+// turn, and a failure doesn't make the brain go back to the old containers. haltOutdated must run before changes of
+// secrets, which start rollouts.
+func (c *convergence) haltOutdated(ctx context.Context) error {
+	for _, s := range c.services {
+		outdated := (s.Recreates() && (c.NoStart || !s.IsServing())) || (s.HasChanges() && s.IsIdle() && !s.IsRunning())
+		if !outdated || s.Have.App.Stopped || c.leaves(s.Step) {
+			continue
+		}
+		if err := c.order(ctx, s, app.Order{Action: app.OrderStop, Timeout: c.StopTimeout}); err != nil {
+			return err
+		}
+		s.Have.App.Stopped = true
+	}
+
+	return nil
+}
+
+// order stops or starts a service, without waiting for it.
+func (c *convergence) order(ctx context.Context, s *service, o app.Order) (err error) {
+	if s.Have.App.Compose || (s.sent && s.Stored.Compose) {
+		_, err = c.Brain.Order(ctx, s.App, o)
+	} else { // an earlier version has deployed it
+		_, err = c.Brain.SetStopped(ctx, s.App, o.Stops())
+	}
+	if err != nil {
+		return fmt.Errorf("%s %s: %w", o.Action, s.App, err)
+	}
+	return nil
+}
+
+// run carries out all steps, and sets their results.
+func (c *convergence) run(ctx context.Context) {
+	patient, giveUp := context.WithCancel(ctx)
+	defer giveUp()
+
+	c.giveUp = giveUp
+	var all sync.WaitGroup
+	for _, s := range c.services {
+		all.Go(func() { c.converge(ctx, patient, s) })
+	}
+	all.Wait()
+	if !c.AwaitHealth || c.NoStart || patient.Err() != nil {
+		return
+	}
+
+	for _, s := range c.services {
+		if s.Err == nil && s.start {
+			all.Go(func() { s.Err = c.giveUpAfter(c.awaitWorking(patient, s)) })
+		}
+	}
+	all.Wait()
+}
+
+// giveUpAfter returns err. Unless it is nil, the command has failed, and nothing more is waited for that could take long.
+func (c *convergence) giveUpAfter(err error) error {
+	if errors.Is(err, context.Canceled) {
+		return errSkipped
+	}
+	if err != nil && !errors.Is(err, errSkipped) && !c.applying {
+		c.giveUp()
+	}
+	return err
+}
+
+// results returns the steps that have nothing left to send, and the errors of all steps.
+func (c *convergence) results() (begun []*plan.Step, failed []error) {
+	for _, s := range c.services {
+		if s.sent || (!s.HasChanges() && !c.leaves(s.Step)) {
+			begun = append(begun, s.Step)
+		}
+		same := func(err error) bool { return err.Error() == s.Err.Error() } // several may wait for one service
+		if s.Err != nil && !errors.Is(s.Err, errSkipped) && !slices.ContainsFunc(failed, same) {
+			failed = append(failed, s.Err)
+		}
+	}
+	return begun, failed
+}
+
+// converge carries out a step. Dependent services can start as soon as the step's containers have started, without
+// waiting while the brain watches the new version of an update. patient ends early if another step fails.
+func (c *convergence) converge(ctx, patient context.Context, s *service) {
+	defer close(s.done)
+	err := c.prepare(ctx, s)
+	getsNewProcesses := s.start || (s.HasChanges() && !s.Have.App.Stopped)
+	if err == nil && !c.NoStart && (!c.applying || getsNewProcesses) {
+		err = c.awaitDependencies(patient, s)
+	}
+	if errors.Is(err, errSkipped) && ctx.Err() == nil && (s.HasChanges() || !s.IsRunning()) {
+		c.Progress.Info("%s was skipped, because another service has failed.", s.App)
+	}
+	if err == nil && s.start && !c.restarting && (s.Recreates() || !s.IsRunning()) {
+		err = preStart(ctx, c.Env, s.Want)
+	}
+	if err == nil && !c.leaves(s.Step) {
+		defer c.useStopTimeout(ctx, s)()
+		err = c.launch(ctx, s)
+	}
+	close(s.ordered)
+	if err == nil && s.launched && !c.NoWait {
+		if _, err = s.quietly(c.Env).Service(ctx, s.hasStarted()); err == nil {
+			c.reportStart(s)
+		}
+	}
+
+	s.startErr = c.giveUpAfter(err)
+	close(s.started)
+	s.Err = s.startErr
+	if s.rollout != 0 && !c.NoWait && (err == nil || errors.Is(err, errSkipped)) {
+		s.Err = s.quietly(c.Env).Rollout(ctx, s.rollout)
+	}
+}
+
+// prepare creates the containers that have to wait for their start.
+func (c *convergence) prepare(ctx context.Context, s *service) (err error) {
+	if c.leaves(s.Step) || (s.Action != plan.Create && !(s.Have.App.Stopped && s.HasChanges())) {
+		return nil
+	}
+
+	s.Want.Stopped = s.Action == plan.Create && (!s.start || len(s.DependsOn) > 0 || len(s.Want.PreStart) > 0)
+	if err := c.sendService(ctx, s); err != nil {
+		return err
+	}
+	if s.Action == plan.Create && s.start {
+		s.Have.App.Stopped, s.launched = s.Want.Stopped, !s.Want.Stopped
+		return nil
+	}
+
+	s.Have, err = s.quietly(c.Env).Service(ctx, isAtRest)
+	return err
+}
+
+// launch sends the rest of the step, and starts the containers that don't run.
+func (c *convergence) launch(ctx context.Context, s *service) (err error) {
+	if s.HasChanges() && !s.sent {
+		if err := c.sendService(ctx, s); err != nil {
+			return err
+		}
+		if r := s.Stored.Rollout; r != nil && (s.NewSecret || s.Stored.Revision != s.Have.App.Revision) {
+			s.rollout = r.To
+			s.launched = true
+			return nil
+		}
+		s.launched = !c.NoStart && s.Want.Instances != s.Have.App.Instances
+	}
+
+	if s.start && s.IsRunning() && c.followsRecreation(s) {
+		if err := control.StopServices(ctx, c.Env, []app.Status{s.Have}, c.StopTimeout); err != nil {
+			return err
+		}
+		if s.Have, err = c.Brain.App(ctx, s.App); err != nil {
+			return fmt.Errorf("restart %s: %w", s.App, err)
+		}
+	}
+
+	switch {
+	case c.restarting:
+		c.report(s, "Restarting")
+		s.launched = true
+		return c.order(ctx, s, app.Order{Action: app.OrderRestart, Timeout: c.StopTimeout})
+	case s.start && !s.launched && !s.Have.App.Stopped && inspect.HasContainer(s.Have, app.ContainerPaused):
+		return &apply.Failure{
+			Kind: apply.Failed,
+			Err:  fmt.Errorf("can't start %s: it is paused", s.Want.ContainerName(0)),
+			Hint: "'compose unpause' lets it continue",
+		}
+	case s.start && s.IsIdle():
+		if err := c.order(ctx, s, app.Order{Action: app.OrderStart}); err != nil {
+			return err
+		}
+		s.launched = true
+	case s.start && !s.launched && !s.allRun():
+		s.launched = true // by an earlier command
+	case !s.launched && s.IsRunning():
+		c.report(s, "Running")
+	}
+
+	return nil
+}
+
+// useStopTimeout lets the running containers that a step replaces or removes have StopTimeout, until restore is called.
+func (c *convergence) useStopTimeout(ctx context.Context, s *service) (restore func()) {
+	if c.StopTimeout == nil || s.sent || (!s.Recreates() && s.Want.Instances >= s.Have.App.Instances) {
+		return func() {}
+	}
+
+	usual := s.Want.StopGrace
+	s.Action = plan.Update
+	s.SecretOnly = false
+	s.Want.StopGrace = max(*c.StopTimeout, app.Duration(time.Millisecond)) // 0 is the default
+
+	return func() {
+		if err := changeScale(context.WithoutCancel(ctx), c.Env, s.App, func(a *app.App) { a.StopGrace = usual }); err != nil {
+			c.Progress.Warn("%s keeps the timeout as its stop_grace_period until you run '%s update %[1]s --stop-grace %[3]s': %[4]v",
+				s.App, c.ProgramName(), usual, err)
+		}
+	}
+}
+
+// changeScale changes settings of an app that need no new containers. An app that is gone is no error.
+func changeScale(ctx context.Context, e *apply.Env, name string, change func(*app.App)) error {
+	now, err := e.Brain.App(ctx, name)
+	if err != nil || now.App.Image == "" { // it was removed
+		return apply.IgnoreNotFound(err)
+	}
+
+	want := now.App
+	change(&want)
+	if len(appdiff.Diff(now.App, want)) > 0 {
+		_, err = e.Brain.UpdateApp(ctx, want, app.RolloutOptions{}, false)
+	}
+	return apply.IgnoreNotFound(err)
+}
+
+// followsRecreation reports whether s is to be restarted because a service that it depends on gets new containers.
+func (c *convergence) followsRecreation(s *service) bool {
+	return slices.ContainsFunc(s.DependsOn, func(d manifest.Dependency) bool {
+		before := c.find(d.App)
+		return d.Restart && before != nil && before.Recreates()
+	})
+}
+
+// sendService creates or updates the app of a service, or replaces its containers.
+func (c *convergence) sendService(ctx context.Context, s *service) (err error) {
+	if (s.Action == plan.Create && c.applying) || (len(s.Changes) > 0 && (c.applying || s.Recreates())) {
+		c.output.Lock()
+		shown := *s.Step // the foreground of 'up' turns the implied restart policy off and on, which is no change of the files
+		shown.Changes = slices.DeleteFunc(slices.Clone(s.Changes), func(change app.Change) bool {
+			return !c.applying && s.ImpliedRestart && change.What == appdiff.LabelRestart
+		})
+		c.Steps.StepBegins(shown)
+		c.output.Unlock()
+	}
+
+	renew := c.RenewVolumes && s.Recreates()
+	if renew {
+		s.Action = plan.Update
+		s.SecretOnly = false
+	}
+
+	err = send(ctx, c.Env, s.Step, app.RolloutOptions{RenewVolumes: renew})
+	if s.Action == plan.Create && errors.Is(err, app.ErrExists) && takeOverTask(ctx, c.Env, s.Step) {
+		err = send(ctx, c.Env, s.Step, app.RolloutOptions{})
+	}
+	if err == nil && s.Forced && s.Stored.Revision <= s.Have.App.Revision {
+		if s.Stored, err = c.Brain.Restart(ctx, s.App, -1); err != nil {
+			err = fmt.Errorf("recreate %s: %w", s.App, err)
+		}
+	}
+	if err != nil {
+		return err
+	}
+
+	s.sent = true
+	if s.Action == plan.Create {
+		c.report(s, "Created")
+	} else if s.Recreates() {
+		c.report(s, "Recreated")
+	}
+	return nil
+}
+
+// takeOverTask waits for and deletes the task that ran a one-shot service in earlier versions, and reports whether
+// there was such a task. The volumes stay available to the app under the same names.
+func takeOverTask(ctx context.Context, e *apply.Env, s *plan.Step) bool {
+	t, err := e.Brain.Task(ctx, s.App)
+	if err != nil || t.App.ApplySet == "" || t.App.ApplySet != s.Want.ApplySet {
+		return false
+	}
+	if t.State != app.Completed {
+		e.Progress.Info("%s is already running; waiting for it to finish", s.App)
+		if _, err = await.Task(ctx, e, s.App); err != nil {
+			return false
+		}
+	}
+	return e.Brain.DeleteTask(ctx, s.App) == nil
+}
+
+// awaitDependencies waits until the services that s depends on meet their conditions.
+func (c *convergence) awaitDependencies(ctx context.Context, s *service) error {
+	errs := make([]error, len(s.DependsOn))
+	var all sync.WaitGroup
+	for i, d := range s.DependsOn {
+		if before := c.find(d.App); before != nil {
+			all.Go(func() {
+				err := c.awaitDependency(ctx, before, d)
+				if _, failed := errors.AsType[*apply.Failure](err); failed && d.Optional {
+					c.Progress.Warn("%s starts without its optional dependency: %v", s.Want.ServiceName(), err)
+					return
+				}
+				errs[i] = c.giveUpAfter(err)
+			})
+		}
+	}
+	all.Wait()
+	if i := slices.IndexFunc(errs, func(err error) bool { return err != nil && !errors.Is(err, errSkipped) }); i >= 0 {
+		return errs[i]
+	}
+	return cmp.Or(errs...)
+}
+
+func (c *convergence) awaitDependency(ctx context.Context, before *service, d manifest.Dependency) error {
+	turn := before.started
+	if d.Restart { // a restarted service must not connect to the old version again
+		turn = before.done
+	}
+
+	<-turn // no longer than its start, or than ctx
+	switch {
+	case before.startErr != nil, d.Restart && before.Err != nil:
+		return errSkipped
+	case d.Condition == manifest.Completed:
+		return c.awaitCondition(ctx, before, before.hasCompleted, "Exited")
+	case d.Condition == manifest.Healthy && !c.NoWait:
+		err := c.awaitCondition(ctx, before, before.isHealthy, "Healthy")
+		if f, ok := errors.AsType[*apply.Failure](err); ok {
+			f.Err = fmt.Errorf("dependency failed to start: %w", f.Err)
+		}
+		return err
+	}
+
+	return nil
+}
+
+// awaitWorking waits as plan.UpOptions.AwaitHealth asks for.
+func (c *convergence) awaitWorking(ctx context.Context, s *service) error {
+	if s.OneShot {
+		return c.awaitCondition(ctx, s, s.hasCompleted, "Exited")
+	}
+	if c.applying && s.rollout == 0 {
+		return s.quietly(c.Env).Ready(ctx, s.Action == plan.Create)
+	}
+	return c.awaitCondition(ctx, s, s.works(time.Now()), "Healthy")
+}
+
+// awaitCondition is await within WaitTimeout. It makes no request if the service has met the condition all along, and
+// afterwards reports the containers with a word.
+func (c *convergence) awaitCondition(ctx context.Context, s *service, met await.Check, word string) error {
+	if done, err := met(s.Have, time.Now()); !s.launched && !s.sent && done && err == nil {
+		return nil
+	}
+
+	e := c.withTimeout(cmp.Or(c.WaitTimeout, c.Timeout))
+	_, err := s.quietly(e.Env).Service(ctx, met)
+	if err == nil {
+		c.report(s, word)
+	}
+	return err
+}
+
+// quietly returns the waits for a service.
+func (s *service) quietly(e *apply.Env) await.Quiet {
+	return await.Quiet{Env: e, App: s.App, Ports: &s.ports}
+}
+
+// report says in Docker's words what has happened to the containers of a service.
+func (c *convergence) report(s *service, word string) {
+	if !c.applying {
+		c.ReportContainers(s.Want, word)
+	}
+}
+
+// reportStart reports each container as newly started, already running, or removed by scaling.
+func (c *convergence) reportStart(s *service) {
+	for i := 0; i < max(s.Want.Instances, s.Have.App.Instances) && !c.applying; i++ {
+		word := "Started"
+		switch ran := func(in app.Instance) bool { return in.Index == i && in.Started() }; {
+		case i >= s.Want.Instances:
+			word = "Removed"
+		case !c.restarting && !s.Recreates() && slices.ContainsFunc(s.Have.Instances, ran):
+			word = "Running"
+		}
+		c.Progress.Info(" Container %s %s", s.Want.ContainerName(i), word)
+	}
+}

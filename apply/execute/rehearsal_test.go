@@ -1,0 +1,28 @@
+package execute
+
+import (
+	"testing"
+
+	"lattice/app"
+)
+
+func TestWhichForksARehearsalReplaces(t *testing.T) {
+	releases := []app.Deploy{{Project: "shop", Number: 1, State: app.DeployFailed}, {Project: "shop", Number: 2, State: app.DeployRunning}}
+	for _, c := range []struct {
+		name, parent        string
+		purpose             app.ForkPurpose
+		byRelease, byUpdate bool
+	}{
+		{"rehearsal-1-shop", "shop", app.ForkRehearsal, true, false},
+		{"rehearsal-2-shop", "shop", app.ForkRehearsal, false, false},
+		{"rehearsal-update-shop", "shop", app.ForkRehearsal, false, true},
+		{"rehearsal-3-shop", "shop", app.ForkManual, false, false},
+		{"rehearsal-update-shop", "shop", app.ForkPreview, false, false},
+		{"rehearsal-1-blog", "blog", app.ForkRehearsal, false, false},
+	} {
+		f := app.ForkStatus{Name: c.name, Fork: app.Fork{Parent: c.parent, Purpose: c.purpose}}
+		if isReplacedBy(f, "shop", 3, releases) != c.byRelease || isReplacedBy(f, "shop", 0, releases) != c.byUpdate {
+			t.Errorf("want %+v", c)
+		}
+	}
+}

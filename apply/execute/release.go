@@ -1,0 +1,243 @@
+package execute
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"lattice/app"
+	"lattice/apply"
+	"lattice/apply/await"
+	"lattice/apply/directories"
+	"lattice/apply/plan"
+	"lattice/internal/backoff"
+)
+
+// A release is the client's side of the releases that a Deployment makes, one for each project. The brain notes what
+// the requests of a release change, and undoes that after a failure.
+type release struct {
+	*apply.Env
+	ids       []string // of the releases that this client has to end
+	stopLease context.CancelFunc
+
+	reservation *apply.Reservation // may be nil
+}
+
+// leaveTimeout is how long a client that was interrupted tries to tell the brain.
+const leaveTimeout = 2 * time.Second
+
+// inRelease returns a context whose requests belong to the release of d.
+func inRelease(ctx context.Context, d *plan.Deployment) context.Context {
+	return app.WithReleaseKey(ctx, d.ReleaseKey)
+}
+
+// releaseRequests describes d for each project that it concerns.
+func releaseRequests(d *plan.Deployment, trigger app.DeployTrigger) map[string]*app.ReleaseRequest {
+	all := map[string]*app.ReleaseRequest{}
+	requestOf := func(name string) *app.ReleaseRequest {
+		project := app.ProjectOf(name)
+		if all[project] == nil {
+			all[project] = &app.ReleaseRequest{Project: project, Name: d.Files.Set, Trigger: trigger, Key: d.ReleaseKey}
+		}
+		return all[project]
+	}
+
+	for _, s := range d.Files.Specs {
+		r := requestOf(s.App.Name)
+		r.Apps = append(r.Apps, s.App.Name)
+	}
+	for _, s := range d.Steps {
+		r := requestOf(s.App)
+		if s.Action == plan.Remove {
+			r.Removed = append(r.Removed, s.App)
+		} else if s.HasChanges() {
+			r.Changed = append(r.Changed, s.App)
+		}
+		if s.OneShot {
+			r.Migrations = append(r.Migrations, s.App)
+		}
+		if plan.StartsNewVersion(s) || (s.OneShot && slices.ContainsFunc(d.Steps, plan.StartsNewVersion)) {
+			r.Data = append(r.Data, s.Want.DataUse())
+		}
+	}
+
+	for _, name := range d.Layout.ConvertingApps() {
+		r := requestOf(name)
+		r.Converting = append(r.Converting, name)
+	}
+
+	if len(all) == 1 && !d.Files.KeepsSource { // no project may get the files of another
+		for _, r := range all {
+			r.Source = new(d.Source())
+		}
+	}
+	return all
+}
+
+// beginRelease tells the brain what d is about to change, rehearses that if required, and converts its directories. Unless it fails,
+// the caller must call end.
+func (e *Executor) beginRelease(ctx context.Context, d *plan.Deployment, trigger app.DeployTrigger) (*release, error) {
+	r := &release{Env: e.Env, stopLease: func() {}}
+	if d.Options.Preview || d.IsRehearsal || d.Options.DepsOnly { // 'compose run' isn't a deploy
+		return r, nil
+	}
+
+	r.reservation = d.Files.Reservation
+	if err := r.reservation.During(ctx, context.Cause); err != nil { // it may have been cancelled since the plan was made
+		return nil, r.end(ctx, app.ReleaseFailed, err)
+	}
+
+	d.ReleaseKey = cmp.Or(d.ReleaseKey, rand.Text())
+	requests := releaseRequests(d, trigger)
+	var rehearsed []app.Deploy
+	for _, project := range slices.Sorted(maps.Keys(requests)) {
+		request := *requests[project]
+		needsRehearsal := needsRehearsal(e.Env, d, project)
+		if needsRehearsal {
+			request.Data = nil             // the snapshots must be from afterwards
+			if len(request.Changed) == 0 { // the fork needs the number of a release
+				request.Changed = request.Apps
+			}
+		} else if e.Rehearse != nil && *e.Rehearse {
+			e.Progress.Info("There is no rehearsal, because %s is new, is a fork, or gets no new version.", project)
+		}
+
+		made, err := e.Brain.BeginRelease(ctx, request)
+		if err != nil {
+			return nil, r.end(ctx, app.ReleaseFailed, fmt.Errorf("begin a release of %s: %w", project, err))
+		}
+		if made.Trigger.IsLocal() { // the brain ends its own deploys
+			r.ids = append(r.ids, made.ID)
+		}
+		if needsRehearsal {
+			rehearsed = append(rehearsed, app.Deploy{Project: project, Number: made.Number})
+		}
+	}
+
+	r.keepLease(ctx)
+	for _, made := range rehearsed {
+		err := r.reservation.During(ctx, func(ctx context.Context) error { return e.rehearseRelease(ctx, d, made, trigger == app.TriggerUp) })
+		if err == nil {
+			_, err = e.Brain.BeginRelease(ctx, *requests[made.Project])
+		}
+		if err != nil {
+			return nil, r.end(ctx, r.progressAfter(ctx, err), err)
+		}
+	}
+
+	if err := r.reservation.During(ctx, func(ctx context.Context) error { return switchCopies(ctx, e.Env, d) }); err != nil {
+		return nil, r.end(ctx, r.progressAfter(ctx, err), err)
+	}
+	return r, nil
+}
+
+// keepLease tells the brain that the client is alive, until r.stopLease is called.
+func (r *release) keepLease(ctx context.Context) {
+	ctx, r.stopLease = context.WithCancel(ctx)
+	for _, id := range r.ids {
+		go func() {
+			for backoff.Sleep(ctx, app.ReleaseLease/6) {
+				err := r.Brain.ReportRelease(ctx, id, app.ReleaseReport{Progress: app.ReleaseWorking})
+				if errors.Is(err, app.ErrConflict) { // end notices any other loss of the lease
+					r.reservation.Revoke(err)
+				}
+			}
+		}()
+	}
+}
+
+// progressAfter returns what to report about steps that have ended with err.
+func (r *release) progressAfter(ctx context.Context, err error) app.ReleaseProgress {
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return app.ReleaseAbandoned
+	case err != nil:
+		return app.ReleaseFailed
+	case r.NoWait:
+		return app.ReleaseSent
+	}
+	return app.ReleaseSucceeded
+}
+
+// end reports the outcome, and returns the command's error. After a failure, it waits until the brain has undone the
+// changes. Later calls only return err.
+func (r *release) end(ctx context.Context, progress app.ReleaseProgress, err error) error {
+	defer r.reservation.GiveUp()
+	r.stopLease()
+	ids := r.ids
+	r.ids = nil
+
+	report := app.ReleaseReport{Progress: progress}
+	if progress == app.ReleaseFailed {
+		report.Error = apply.FailureText(err)
+	}
+
+	for _, id := range ids {
+		switch refusal := r.report(ctx, id, report, err != nil); {
+		case errors.Is(refusal, app.ErrConflict) && err == nil:
+			err = apply.Fail(apply.Failed, refusal)
+		case refusal != nil && err == nil:
+			r.Progress.Warn("the brain doesn't know yet that the release is complete: %v", refusal)
+		case refusal == nil && progress == app.ReleaseFailed:
+			r.awaitUndo(ctx, id, err)
+		case refusal == nil && progress == app.ReleaseAbandoned:
+			r.Progress.Info("\nThe brain finishes or undoes the release: '%s release show %s' says which.", r.ProgramName(), id)
+		}
+	}
+	return err
+}
+
+// report sends the last report, even if ctx has ended. Unless the command has failed anyway, it outlasts a failover.
+func (r *release) report(ctx context.Context, id string, report app.ReleaseReport, hasFailed bool) error {
+	timeout := app.ReleaseLease
+	if ctx.Err() != nil {
+		timeout = leaveTimeout
+	}
+	patient, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
+	defer cancel()
+
+	for {
+		err := r.Brain.ReportRelease(patient, id, report)
+		if !errors.Is(err, app.ErrUnavailable) || hasFailed || patient.Err() != nil || !backoff.Sleep(ctx, time.Second) {
+			return err
+		}
+	}
+}
+
+// awaitUndo shows how the brain undoes a release that has failed with err.
+func (r *release) awaitUndo(ctx context.Context, id string, err error) {
+	_, lost := r.Brain.FollowDeploy(ctx, id, func(text string) {
+		apply.DropPromises(err)
+		apply.Relay(r.Progress, text)
+	})
+	if lost != nil && ctx.Err() == nil {
+		r.Progress.Warn("'%s release show %s' says what was undone: %v", r.ProgramName(), id, lost)
+	}
+}
+
+// switchCopies carries out the switches of d, outer directories first, and leaves their apps stopped. It may be interrupted and
+// repeated at any point. If the release of d fails, the brain starts the apps again.
+func switchCopies(ctx context.Context, e *apply.Env, d *plan.Deployment) error {
+	users := d.Layout.ConvertingApps()
+	for i, step := range slices.Backward(d.Steps) {
+		if !slices.Contains(users, step.App) {
+			continue
+		}
+
+		e.Progress.Info("Stopping %s", step.App)
+		_, err := e.Brain.SetStopped(ctx, step.App, true)
+		if err == nil {
+			d.Steps[i].Have, err = await.Stopped(ctx, e, step.App)
+		}
+		if err != nil && !errors.Is(err, app.ErrNotFound) {
+			return fmt.Errorf("stop %s: %w", step.App, err)
+		}
+	}
+
+	return directories.MoveData(ctx, e, d.Layout, &d.Files.Uploads, d.ReleaseKey)
+}

@@ -1,0 +1,193 @@
+package prepare
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"maps"
+	"path/filepath"
+	"regexp"
+	"slices"
+
+	"lattice/app"
+	"lattice/app/buildpacks"
+	"lattice/apply"
+	"lattice/apply/directories"
+	"lattice/apply/images"
+	"lattice/apply/manifest"
+	"lattice/apply/plan"
+	"lattice/apply/source"
+	"lattice/internal/safefs"
+)
+
+// DirectoryImage is Directory for a directory whose image is given.
+func DirectoryImage(
+	ctx context.Context, e *apply.Env, name string, images source.GivenImages, env map[string]string,
+) (*plan.Deployment, error) {
+	a, err := appOrDefault(ctx, e, name)
+	if err != nil {
+		return nil, err
+	}
+	if err := images.Check([]app.App{a}); err != nil {
+		return nil, err
+	}
+	stored := app.ReleaseSource{App: name, Variables: []string{"*"}}
+	stored.Apps = map[string]app.AppInputs{name: {Build: source.DigestOf(buildArgs(stored, env))}}
+	return planImage(ctx, e, stored, a, app.Spec{Image: images.For(a), Env: env}, false)
+}
+
+// GivenImages is like Prepare for the apps that a project has, of which some get other images. The release keeps the source of
+// the previous one.
+func GivenImages(ctx context.Context, e *apply.Env, project string, images source.GivenImages) (*plan.Deployment, error) {
+	files := &source.Files{KeepsSource: true}
+	state, err := readState(ctx, e, files)
+	if err != nil {
+		return nil, err
+	}
+
+	var apps []app.App
+	for _, s := range state.Apps {
+		if a := s.App; app.ProjectOf(a.Name) == project && a.Image != "" && !a.IsService() && !a.Origin.OneOff {
+			apps = append(apps, a)
+		}
+	}
+	if err := images.Check(apps); err != nil {
+		return nil, err
+	}
+
+	for _, a := range apps {
+		s := manifest.Spec{App: a, ImageOnly: true}
+		s.App.Image = cmp.Or(images.For(a), a.Image)
+		s.App.Env = maps.Clone(a.Env)
+		maps.DeleteFunc(s.App.Env, func(name, _ string) bool { return !slices.Contains(a.LastDeclared().Variables, name) })
+		for _, d := range a.Origin.DependsOn {
+			if i := slices.IndexFunc(apps, func(other app.App) bool { return other.ServiceName() == d.Service }); i >= 0 {
+				s.DependsOn = append(s.DependsOn, plan.DeployedDependency(&a, &apps[i]))
+			}
+		}
+		files.Specs = append(files.Specs, s)
+	}
+	return planAndReport(ctx, e, files, directories.Layout{}, state, plan.Options{}, nil)
+}
+
+// Directory is like Prepare for a directory with a Dockerfile or with source for buildpacks. The directory is
+// built, and the plan gives the image and the variables in env to the app with the given full name. An existing app
+// loses the variables that only an earlier call gave it, and keeps all other settings.
+func Directory(ctx context.Context, e *apply.Env, name, dir string, env map[string]string, preview bool) (*plan.Deployment, error) {
+	short, project := app.SplitName(name)
+	a, err := appOrDefault(ctx, e, name)
+	if err != nil {
+		return nil, err
+	}
+
+	stored := app.ReleaseSource{App: name, Variables: []string{"*"}, BuildArgs: buildArgsIn(dir)}
+	args := buildArgs(stored, env)
+	stored.Apps = map[string]app.AppInputs{name: {Build: source.DigestOf(args)}}
+
+	image := app.ClusterImagePrefix + project + "/" + short
+	if !preview {
+		r := app.BuildRequest{Build: app.Build{Image: image, Source: filepath.Base(dir)}, Project: apply.BuildProject(name)}
+		if _, err := safefs.InspectLink(filepath.Join(dir, "Dockerfile")); errors.Is(err, fs.ErrNotExist) {
+			r.Builder = buildpacks.AutoBuilder
+			e.Progress.Info("Using buildpacks, because there is no Compose file, app file or Dockerfile.")
+		} else {
+			e.Progress.Info("Using Dockerfile.")
+		}
+
+		r.Args = args
+		made, err := images.Build(ctx, e, r, dir, images.BuildTarget{Apps: []app.App{a}})
+		if err != nil {
+			return nil, err
+		}
+		if a, err = appOrDefault(ctx, e, name); err != nil { // it may have changed during the build
+			return nil, err
+		}
+		image = apply.Untagged(made.Image) + "@" + made.Digest
+	}
+	return planImage(ctx, e, stored, a, app.Spec{Image: image, Env: env}, preview)
+}
+
+// StoredApp is Directory for the source of an earlier release. The app keeps its image.
+func StoredApp(ctx context.Context, e *apply.Env, stored app.ReleaseSource, env map[string]string) (*plan.Deployment, error) {
+	s, err := e.Brain.App(ctx, stored.App)
+	if err != nil {
+		return nil, err
+	}
+	if source.DigestOf(buildArgs(stored, env)) != stored.Apps[stored.App].Build {
+		e.Progress.Warn("%s", source.NotRebuilt(stored.App, stored.Author.Trigger))
+	}
+	if commit, ok := s.App.Env[app.CommitVariable]; ok { // the app may have been rolled back
+		env = maps.Clone(env)
+		env[app.CommitVariable] = commit
+	}
+	return planImage(ctx, e, stored, s.App, app.Spec{Image: s.App.Image, Env: env}, false)
+}
+
+var (
+	argWord        = regexp.MustCompile(`(\w[\w.-]*)(?:=(?:"(?:\\.|[^"])*"|'[^']*'|\S)*)?`) // NAME or NAME=DEFAULT
+	argInstruction = regexp.MustCompile(`(?im)^[ \t]*ARG[ \t]((?:.*\\\r?\n)*.*)`)
+)
+
+// buildArgsIn returns app.ReleaseSource.BuildArgs for a directory. A Dockerfile only gets the variables that it
+// declares, because builds act on some others, such as HTTP_PROXY.
+func buildArgsIn(dir string) (names []string) {
+	dockerfile, err := source.ReadFile(nil, filepath.Join(dir, "Dockerfile"))
+	if err != nil {
+		return []string{"*"}
+	}
+
+	for _, match := range argInstruction.FindAllSubmatch(dockerfile.Content, -1) {
+		for _, word := range argWord.FindAllSubmatch(match[1], -1) {
+			names = append(names, string(word[1]))
+		}
+	}
+	return apply.SortedSet(names)
+}
+
+// buildArgs returns the variables in env that the build of source gets.
+func buildArgs(source app.ReleaseSource, env map[string]string) map[string]string {
+	args := map[string]string{}
+	for name, value := range env {
+		if slices.Contains(source.BuildArgs, name) || slices.Equal(source.BuildArgs, []string{"*"}) {
+			args[name] = value
+		}
+	}
+	return args
+}
+
+// planImage plans to give a, the current or default app, the image and the variables of want.
+func planImage(
+	ctx context.Context, e *apply.Env, src app.ReleaseSource, a app.App, want app.Spec, preview bool,
+) (_ *plan.Deployment, err error) {
+	var state apply.State
+	if a.Image != "" {
+		state.Apps = []app.Status{{App: a}}
+	}
+
+	if a.Compose { // starting the containers relies on information from Plan
+		state, err = e.ReadState(ctx)
+	} else {
+		state.Projects, err = e.Brain.Projects(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	spec := manifest.Spec{App: app.App{Name: a.Name, Spec: want}, ImageOnly: true}
+	short, _ := app.SplitName(a.Name)
+	files := &source.Files{Set: cmp.Or(a.ApplySet, short), Specs: []manifest.Spec{spec}, Stored: src}
+	if err := files.EnterForks(ctx, state); err != nil {
+		return nil, err
+	}
+	return planAndReport(ctx, e, files, directories.Layout{}, state, plan.Options{Preview: preview}, nil)
+}
+
+// appOrDefault returns the named app, or else a new app without an image.
+func appOrDefault(ctx context.Context, e *apply.Env, name string) (app.App, error) {
+	s, err := e.Brain.App(ctx, name)
+	if err = apply.IgnoreNotFound(err); err != nil || s.App.Image != "" {
+		return s.App, err
+	}
+	return app.App{Name: name, Scale: app.Scale{Instances: 1}}.WithDefaults(), nil
+}

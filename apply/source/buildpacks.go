@@ -1,0 +1,30 @@
+package source
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"lattice/app/buildpacks"
+	"lattice/internal/safefs"
+)
+
+// DescriptorName is the file in which a source says how Cloud Native Buildpacks build it.
+const DescriptorName = "project.toml"
+
+// NeedsBuildpacks reports whether a directory has no Dockerfile, but something that the usual buildpacks can build.
+func NeedsBuildpacks(dir string) bool {
+	has := func(name string) bool {
+		_, err := safefs.Inspect(filepath.Join(dir, name))
+		return err == nil
+	}
+	return !has("Dockerfile") && (has("Procfile") || has(DescriptorName) || len(LanguagesIn(dir)) > 0)
+}
+
+// LanguagesIn returns the languages of the source in a directory.
+func LanguagesIn(dir string) []buildpacks.Language {
+	top, _ := fs.Glob(os.DirFS(dir), "*") // the upload reports what can't be read
+	below, _ := fs.Glob(os.DirFS(dir), "*/*")
+	return buildpacks.DetectLanguages(slices.Values(append(top, below...)))
+}

@@ -1,0 +1,95 @@
+package source
+
+import (
+	"fmt"
+	"path"
+	"slices"
+
+	"lattice/app"
+	"lattice/app/fork"
+	"lattice/apply"
+	"lattice/apply/compose"
+)
+
+// An externalMount is where a Compose service mounts an external or explicitly named volume. The name is resolved
+// against the existing volumes.
+type externalMount struct {
+	app, path    string
+	source, name string // in the project, and in Docker
+}
+
+func externalMounts(p compose.Project) (all []externalMount) {
+	for _, s := range p.Specs {
+		for _, v := range s.App.Volumes {
+			if name, external := p.ExternalVolumes[v.Source]; v.Shared && external {
+				all = append(all, externalMount{s.App.Name, v.Path, v.Source, name})
+			}
+		}
+	}
+	return all
+}
+
+// UseExternalVolumes resolves the external volumes that a mounts. Volumes that belong to no Compose project are in the
+// default project, and are visible to all projects but forks. have is the app so far.
+func UseExternalVolumes(a *app.App, have app.App, mounts []externalMount, state apply.State) (notes []string) {
+	project := app.ProjectOf(a.Name)
+	for _, m := range mounts {
+		i := slices.IndexFunc(a.Volumes, func(v app.Volume) bool { return v.Path == path.Clean(m.path) })
+		if m.app != a.Name || i < 0 {
+			continue
+		}
+
+		if p := state.Project(project); p.Fork != nil {
+			a.Volumes[i] = fork.ExternalVolume(p, a.Volumes[i], m.name, have.Volumes)
+			continue
+		}
+
+		source, exists := externalVolume(state.VolumesFor(project), m.source, m.name, project)
+		if !exists && a.Volumes[i].ComposeName != "" {
+			continue // the project creates it
+		}
+		if source != m.source {
+			a.Volumes[i].Source = source
+			a.Volumes[i].ComposeName = ""
+		}
+		isVisible := len(state.UserProjects) == 0 || slices.Contains(state.UserProjects, a.Volumes[i].Key(a.Name, 0).Project)
+		switch {
+		case exists:
+		case !isVisible:
+			notes = append(notes, fmt.Sprintf("the external volume %s is in none of the projects that this deploy has access to", m.name))
+		default:
+			notes = append(notes, fmt.Sprintf("the external volume %s doesn't exist yet: it starts empty", m.name))
+		}
+	}
+
+	return notes
+}
+
+// externalVolume returns the source, for apps in a project, of the volume that Docker calls name, and whether the
+// volume exists. The project's own volume, called source, takes precedence. Because many projects have a volume called
+// data, another project's volume only matches if name includes that project, or was set explicitly in that project's
+// file.
+func externalVolume(all []app.VolumeStatus, source, name, project string) (of string, exists bool) {
+	has := func(project, name string) bool {
+		return slices.ContainsFunc(all, func(v app.VolumeStatus) bool { return !v.Removing && v.Project == project && v.Name == name })
+	}
+	if has(project, source) {
+		return source, true
+	}
+
+	for _, v := range all {
+		if !v.Removing && isCalled(v, name) {
+			return v.Name + "." + v.Project, true
+		}
+	}
+
+	if project == app.DefaultProject {
+		return source, false
+	}
+	return source + "." + app.DefaultProject, has(app.DefaultProject, source)
+}
+
+// isCalled reports whether every project knows a volume by a name of Docker's.
+func isCalled(v app.VolumeStatus, name string) bool {
+	return v.IsShared() && (v.Project+"_"+v.Name == name || (v.ComposeName == name && !v.Restricted))
+}

@@ -1,0 +1,82 @@
+package source
+
+import (
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"lattice/apply"
+	"lattice/apply/localpath"
+	"lattice/apply/manifest"
+	"lattice/internal/safefs"
+)
+
+// HasComposeFile reports whether Compose would find a file in a directory that has files with these names.
+func HasComposeFile(names []string) bool {
+	return slices.ContainsFunc(names, func(name string) bool { return slices.Contains(composeNames, name) })
+}
+
+// AppFilesIn returns the app files in a repository's directory: lattice.yaml, or else all YAML files in the first
+// conventional directory where any file looks like an app file. All files are returned so that a malformed file causes
+// an error, rather than an app being pruned.
+func AppFilesIn(dir string) []string {
+	for _, name := range []string{"lattice.yaml", "lattice.yml"} {
+		if path := filepath.Join(dir, name); localpath.IsFile(path) {
+			return []string{path}
+		}
+	}
+
+	for _, sub := range []string{".", ".lattice", "lattice", "apps", "deploy"} {
+		var files []string
+		entries, _ := safefs.List(filepath.Join(dir, sub)) // most don't exist
+		for _, e := range entries {
+			if ext := filepath.Ext(e.Name()); !e.IsDir() && (ext == ".yaml" || ext == ".yml") && !strings.HasPrefix(e.Name(), ".") {
+				files = append(files, filepath.Join(dir, sub, e.Name()))
+			}
+		}
+		if slices.ContainsFunc(files, looksLikeAppFile) {
+			return files
+		}
+	}
+
+	return nil
+}
+
+// looksLikeAppFile doesn't parse the file, because files with syntax errors must be recognized too.
+func looksLikeAppFile(path string) bool {
+	file, err := ReadFile(nil, path)
+	has := func(key string) bool { return regexp.MustCompile(`(?m)^` + key + `:`).Match(file.Content) }
+	return err == nil && ((has("name") && has("image")) || (has("apps") && has(`[ -]+image`)))
+}
+
+// checkInRepository returns a Failure if files need something that the checkout at root doesn't have. The check only
+// serves to explain: a missing directory would otherwise count as empty. Confining the process to the repository is the
+// kernel's job.
+func checkInRepository(root, dir string, files []manifest.LocalFile) error {
+	for _, f := range files {
+		if g, isGit := manifest.ParseGitURL(f.Path); isGit {
+			return &apply.Failure{
+				Kind: apply.BadInput,
+				Err:  fmt.Errorf("%s is another repository, which the brain doesn't fetch", g),
+				Hint: "build it with 'ltc image build NAME DIR', and name the image in the file",
+			}
+		}
+
+		path := localpath.Abs(f.Path, dir)
+		_, missing := safefs.Inspect(path)
+		_, missingLink := safefs.InspectLink(path)
+		rel, err := filepath.Rel(root, path)
+		inside := err == nil && filepath.IsLocal(rel) && (missing == nil || missingLink != nil)
+		if !inside && path != "/etc/localtime" && path != "/etc/timezone" {
+			return &apply.Failure{
+				Kind: apply.BadInput,
+				Err:  fmt.Errorf("%q is not in the repository, so it can't be %s", f.Path, f.Use),
+				Hint: "commit the file itself instead of a link or a path to it, or use a secret or a volume",
+			}
+		}
+	}
+
+	return nil
+}

@@ -1,0 +1,62 @@
+package source
+
+import (
+	"archive/tar"
+	"bytes"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"lattice/test/needs"
+)
+
+func TestWorkTreeHasWhatGitWouldCommit(t *testing.T) {
+	needs.Programs(t, "git")
+
+	top := t.TempDir()
+	sh := func(dir, script string) string {
+		cmd := exec.Command("sh", "-ec", script)
+		cmd.Dir = dir
+		cmd.Env = append(cmd.Environ(), "HOME="+top, "GIT_CONFIG_NOSYSTEM=1")
+		out, err := cmd.Output()
+		if err != nil {
+			t.Fatalf("%s: %v", script, err)
+		}
+		return string(out)
+	}
+	sh(top, `git init -q; mkdir -p app/build app/src/build app/logs app/src/gen 'app/[id]' app/deep/er
+		echo local >.git/info/exclude
+		printf '.env\n*.log\n!keep.log\n/top\n**/er/*.tmp\n# main.go\ncache/\n' >.gitignore
+		printf '/build\r\nlogs/*\n!logs/.keep\n' >app/.gitignore
+		printf 'gen\n' >app/src/.gitignore
+		printf 'draft\n' >'app/[id]/.gitignore'
+		touch top local; cd app
+		touch top .env a.log keep.log local main.go build/a src/build/a logs/a logs/.keep
+		touch src/gen/a src/.env '[id]/draft' '[id]/page' deep/er/a.tmp deep/a.tmp`)
+
+	for _, dir := range []string{top, filepath.Join(top, "app")} {
+		var packed bytes.Buffer
+		tree, err := OpenWorkTree(dir, nil)
+		if err == nil {
+			err = tree.Write(&packed, func(int64) {}, func(string, string) {})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		var got []string
+		in := tar.NewReader(&packed)
+		for h, err := in.Next(); err == nil; h, err = in.Next() {
+			if h.Typeflag != tar.TypeDir {
+				got = append(got, strings.TrimPrefix(h.Name, "./"))
+			}
+		}
+
+		slices.Sort(got)
+		if want := strings.Fields(sh(dir, "git ls-files --others --exclude-standard")); !slices.Equal(got, want) {
+			t.Errorf("in %s:\n got %q\nwant %q", dir, got, want)
+		}
+	}
+}

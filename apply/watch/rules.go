@@ -1,0 +1,243 @@
+package watch
+
+import (
+	"fmt"
+	"io/fs"
+	"maps"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/moby/patternmatcher"
+
+	"lattice/app"
+	"lattice/apply"
+	"lattice/apply/localpath"
+	"lattice/apply/manifest"
+	"lattice/apply/source"
+	"lattice/internal/safefs"
+	"lattice/internal/tarball"
+)
+
+// unwatched are the files of Git and editors, which no rule applies to.
+var unwatched = strings.Fields(`**/.git **/.idea **/*~ **/.*.sw[nopx] **/4913 **/.#* **/#*# **/*___jb_*___ **/.*.kate-swp
+	**/*-go-tmp-umask`)
+
+// A watchRule is a rule of develop.watch, or stands for a copy of a file or directory.
+type watchRule struct {
+	manifest.WatchRule
+	reader          *safefs.Reader
+	service         string
+	include, ignore *patternmatcher.PatternMatcher
+	build           *source.BuildContext // files excluded by the build's .dockerignore are ignored too; may be nil
+
+	// copied has the tarball.State of each local file as last copied to the volume. The map is nil unless the rule is
+	// for a volume, which has the only copy of the service's writes.
+	copied map[string]string
+
+	atStart map[string]fileStamp // by path: the local files when the rule was made
+}
+
+// A fileStamp changes when a file is edited. A directory's stamp only has the mode.
+type fileStamp struct {
+	mode     fs.FileMode
+	size     int64 // in bytes
+	modified int64 // Unix time in nanoseconds
+}
+
+// watchRulesOf returns the rules for a service that runs as live, and warnings.
+func watchRulesOf(reader *safefs.Reader, s manifest.Spec, live app.App) (rules []*watchRule, warnings []string, err error) {
+	var build *source.BuildContext
+	if s.Build != nil {
+		build, _ = source.OpenBuildContext(reader, localpath.WithoutLinks(s.Build.Dir), s.Build.Build) // the build reports its errors
+	}
+
+	for _, r := range s.Watch {
+		if r.Path, err = reader.Resolve(r.Path); err != nil {
+			return nil, nil, apply.Fail(apply.BadInput, err)
+		}
+		if r.Target != "" && len(r.Exec.Command) == 0 &&
+			slices.ContainsFunc(s.Binds, func(b manifest.Bind) bool { return localpath.IsBelow(r.Path, localpath.WithoutLinks(b.Source)) }) {
+			warnings = append(warnings, fmt.Sprintf("service %s: the rule for %s is ignored, because it mounts that", s.App.ServiceName(), r.Path))
+			continue
+		}
+		rules = append(rules, &watchRule{WatchRule: r, build: build})
+	}
+
+	for _, b := range s.Binds {
+		if r := ruleForCopy(b, live); r != nil {
+			if r.Path, err = reader.Resolve(b.Source); err != nil {
+				return nil, nil, apply.Fail(apply.BadInput, err)
+			}
+			rules = append(rules, r)
+		}
+	}
+
+	for _, r := range rules {
+		r.reader = reader
+		r.service = s.App.ServiceName()
+		if r.include, err = patternmatcher.New(r.Include); err == nil {
+			r.ignore, err = patternmatcher.New(slices.Concat(r.Ignore, unwatched))
+		}
+		if err != nil {
+			return nil, nil, apply.Fail(apply.BadInput, fmt.Errorf("service %s: develop.watch: %w", r.service, err))
+		}
+
+		r.atStart = r.stamps()
+		if r.copied != nil {
+			for name := range r.atStart {
+				r.copied[name] = tarball.State(r.reader, name)
+			}
+		}
+	}
+
+	return rules, warnings, nil
+}
+
+// ruleForCopy returns the rule that keeps the copy of a bind up to date, with Path unset, or nil if no rule is needed.
+func ruleForCopy(b manifest.Bind, live app.App) *watchRule {
+	r := &watchRule{}
+	switch i := apply.VolumeAt(live, b.Path); {
+	case apply.ConfigFileAt(live, b.Path) >= 0: // it belongs to a revision
+		r.Rebuild = true
+		return r
+	case i >= 0 && live.Volumes[i].Files != "" && localpath.IsFile(b.Source): // a container can't replace a file that is mounted by itself
+		r.Rebuild = true
+		return r
+	case i < 0 || live.Volumes[i].Files == "" || b.ReadOnly: // mounted, or synced through the service that writes to it
+		return nil
+	}
+
+	r.Target = b.Path
+	r.copied = map[string]string{}
+	hidden := slices.Clone(live.Tmpfs)
+	for _, v := range live.MountedVolumes() {
+		hidden = append(hidden, v.Path)
+	}
+
+	for _, f := range live.ConfigFiles {
+		hidden = append(hidden, f.Path)
+	}
+
+	for _, at := range hidden { // such as node_modules
+		if rel, below := strings.CutPrefix(at, b.Path+"/"); below {
+			rel, _, _ = strings.Cut(rel, ":")
+			r.Ignore = append(r.Ignore, rel)
+		}
+	}
+	return r
+}
+
+// matches reports whether the rule applies to a local path. enter reports whether the rule may apply to something below
+// that path.
+func (r *watchRule) matches(name string) (applies, enter bool) {
+	rel, err := filepath.Rel(r.Path, name)
+	switch {
+	case err != nil || !filepath.IsLocal(rel):
+		return false, localpath.IsBelow(r.Path, name)
+	case rel == ".":
+		return len(r.Include) == 0, true
+	}
+
+	if ignored, _ := r.ignore.MatchesOrParentMatches(rel); ignored { // New has checked the patterns
+		return false, r.ignore.Exclusions()
+	}
+	if r.build != nil {
+		if ignored, hasExceptions := r.build.Ignores(name); ignored {
+			return false, hasExceptions
+		}
+	}
+
+	included, _ := r.include.MatchesOrParentMatches(rel)
+	return included || len(r.Include) == 0, true
+}
+
+// files returns all local paths to which the rule applies.
+func (r *watchRule) files() (all []string) {
+	_ = filepath.WalkDir(r.Path, func(name string, d fs.DirEntry, err error) error { // what can't be read can't be copied
+		applies, enter := r.matches(name)
+		if applies && err == nil {
+			all = append(all, name)
+		}
+		if !enter && err == nil && d.IsDir() {
+			return fs.SkipDir
+		}
+		return nil
+	})
+	return all
+}
+
+// stamps returns the stamps of the rule's files, by path.
+func (r *watchRule) stamps() map[string]fileStamp {
+	all := map[string]fileStamp{}
+	for _, name := range r.files() {
+		switch info, err := safefs.InspectLink(name); {
+		case err != nil: // it has just been removed
+		case info.IsDir():
+			all[name] = fileStamp{mode: fs.ModeDir}
+		default:
+			all[name] = fileStamp{info.Mode(), info.Size(), info.ModTime().UnixNano()}
+		}
+	}
+	return all
+}
+
+// changedSinceStart returns the sorted paths that were created, edited or removed since the rules were made.
+func changedSinceStart(rules []*watchRule) (paths []string) {
+	for _, r := range rules {
+		now := r.stamps()
+		for _, stamps := range []map[string]fileStamp{r.atStart, now} {
+			for name := range stamps {
+				if now[name] != r.atStart[name] {
+					paths = append(paths, name)
+				}
+			}
+		}
+	}
+
+	slices.Sort(paths)
+	return slices.Compact(paths)
+}
+
+// changes returns the changes to send to the containers, given the changed local paths that the rule applies to.
+func (r *watchRule) changes(paths []string) (all []tarball.Change) {
+	add := func(name, base string) {
+		rel, _ := filepath.Rel(r.Path, name)
+		all = append(all, tarball.Change{From: name, To: path.Join(r.Target, filepath.ToSlash(rel)), Base: base})
+	}
+
+	if r.copied == nil {
+		for _, name := range paths {
+			add(name, "")
+		}
+		return all
+	}
+
+	changed := map[string]bool{}
+	for _, name := range paths {
+		changed[name] = true
+	}
+
+	for _, name := range slices.Backward(slices.Sorted(maps.Keys(r.copied))) { // a moved directory has no events for its content
+		if name != r.Path && hasChanged(name, r.Path, changed) && tarball.State(r.reader, name) == tarball.Missing {
+			add(name, r.copied[name])
+		}
+	}
+
+	for _, name := range paths {
+		base, known := r.copied[name]
+		if name != r.Path && tarball.State(r.reader, name) != tarball.Missing {
+			if !known {
+				base = tarball.Missing
+			}
+			add(name, base)
+		}
+	}
+	return all
+}
+
+// hasChanged reports whether a path is in changed, or a directory above it up to top.
+func hasChanged(name, top string, changed map[string]bool) bool {
+	return changed[name] || (name != top && hasChanged(filepath.Dir(name), top, changed))
+}
