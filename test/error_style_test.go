@@ -20,9 +20,6 @@ func TestErrorsReturnEarly(t *testing.T) {
 		for _, at := range eager {
 			t.Errorf("%s: cmp.Or makes its calls also after a failure: return early, or use errors.Join if everything must run", at)
 		}
-		if strings.HasPrefix(f.name, "apply/") { // its chains are being rewritten
-			continue
-		}
 		for _, at := range chained {
 			t.Errorf("%s: this continues a chain of 'if err == nil': return early, from a new function if a cleanup follows", at)
 		}

@@ -111,11 +111,7 @@ func RemoveServices(ctx context.Context, e *apply.Env, services []app.Status, ti
 // removeService removes a stopped service, and any of the service's anonymous volumes that are listed in volumes.
 func removeService(ctx context.Context, e *apply.Env, a app.App, volumes []app.VolumeStatus) error {
 	e.ReportContainers(a, "Removing")
-	err := e.Brain.RemoveApp(ctx, a.Name, false)
-	if err == nil {
-		_, err = await.Status(ctx, e, a.Name, e.WaitLimit(), func(s app.Status, _ time.Time) (bool, error) { return len(s.Instances) == 0, nil })
-	}
-	if err != nil && !errors.Is(err, app.ErrNotFound) {
+	if err := removeAndWait(ctx, e, a.Name); apply.IgnoreNotFound(err) != nil {
 		return fmt.Errorf("remove %s: %w", a.ServiceName(), err)
 	}
 
@@ -130,6 +126,15 @@ func removeService(ctx context.Context, e *apply.Env, a app.App, volumes []app.V
 		}
 	}
 	return nil
+}
+
+// removeAndWait removes an app, and waits until its instances are gone.
+func removeAndWait(ctx context.Context, e *apply.Env, name string) error {
+	if err := e.Brain.RemoveApp(ctx, name, false); err != nil {
+		return err
+	}
+	_, err := await.Status(ctx, e, name, e.WaitLimit(), func(s app.Status, _ time.Time) (bool, error) { return len(s.Instances) == 0, nil })
+	return err
 }
 
 // DependsOn reports whether the service a depends on b, as deployed.

@@ -88,13 +88,14 @@ func Pause(ctx context.Context, e *apply.Env, p source.ComposeProject, services 
 		}
 
 		now, err := Order(ctx, e, s.App.Name, o)
-		if err == nil && (inspect.HasContainer(now, app.ContainerPaused) != paused) {
-			err = apply.Fail(apply.Failed, fmt.Errorf("can't %s %s: '%s logs %[2]s' shows what it is doing", o.Action, s.App.Name, e.ProgramName()))
+		if err != nil {
+			return err
 		}
-		if err == nil {
-			e.ReportContainers(s.App, done)
+		if inspect.HasContainer(now, app.ContainerPaused) != paused {
+			return apply.Fail(apply.Failed, fmt.Errorf("can't %s %s: '%s logs %[2]s' shows what it is doing", o.Action, s.App.Name, e.ProgramName()))
 		}
-		return err
+		e.ReportContainers(s.App, done)
+		return nil
 	})
 }
 

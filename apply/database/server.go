@@ -134,12 +134,7 @@ func (s *Server) Prune(ctx context.Context, names []string) error {
 // PruneAll deletes all data that imports have kept. It sets s.Template itself, and does nothing in an app that isn't a managed
 // database if no import could have worked there, as without a shell, a known engine or its usual variables.
 func (s *Server) PruneAll(ctx context.Context) error {
-	var kept []string
-	err := s.Detect(ctx)
-	if err == nil {
-		kept, err = s.Kept(ctx)
-	}
-
+	kept, err := s.detectKept(ctx)
 	_, hasFailed := errors.AsType[commandError](err)
 	switch {
 	case !s.App.IsService() && (hasFailed || errors.Is(err, app.ErrInvalid)):
@@ -148,6 +143,14 @@ func (s *Server) PruneAll(ctx context.Context) error {
 		return err
 	}
 	return s.Prune(ctx, kept)
+}
+
+// detectKept sets s.Template, and returns the data that imports have kept.
+func (s *Server) detectKept(ctx context.Context) ([]string, error) {
+	if err := s.Detect(ctx); err != nil {
+		return nil, err
+	}
+	return s.Kept(ctx)
 }
 
 // Export writes all databases and users to an empty directory in the container.

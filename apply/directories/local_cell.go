@@ -77,15 +77,21 @@ func (c *localCell) grant(reader *safefs.Reader, project string, b manifest.Bind
 		return v, "", apply.Fail(apply.BadFile, err)
 	}
 
-	var response app.GrantResponse
-	if err = c.conn.SetDeadline(time.Now().Add(grantTimeout)); err == nil {
-		err = json.NewEncoder(c.conn).Encode(r)
-	}
-	if err == nil {
-		err = json.NewDecoder(c.conn).Decode(&response)
-	}
+	response, err := c.ask(r)
 	if err != nil {
 		return v, "", fmt.Errorf("ask cell %s for %s: %w", c.ID, b.Name(), err)
 	}
 	return app.Volume{Source: r.Source, ReadOnly: b.ReadOnly, Grant: response.Grant}, response.Refusal, nil
+}
+
+// ask sends a request to the cell, and returns its response.
+func (c *localCell) ask(r app.GrantRequest) (response app.GrantResponse, err error) {
+	if err := c.conn.SetDeadline(time.Now().Add(grantTimeout)); err != nil {
+		return response, err
+	}
+	if err := json.NewEncoder(c.conn).Encode(r); err != nil {
+		return response, err
+	}
+	err = json.NewDecoder(c.conn).Decode(&response)
+	return response, err
 }

@@ -258,13 +258,15 @@ func mirrorCopy(ctx context.Context, e *apply.Env, uploads *source.Uploads, s co
 // runHelper runs a as a task, and deletes that afterwards. It returns the content of resultFile, unless that is empty.
 func runHelper(ctx context.Context, e *apply.Env, a app.App, resultFile string) (string, error) {
 	t := app.Task{Name: a.Name, App: a, TaskOptions: app.TaskOptions{Replace: app.ReplaceFinished, ResultFile: resultFile}}
-	t, err := e.Brain.CreateTask(ctx, t.WithDefaults())
-	if err == nil {
-		t, err = await.Task(ctx, e, a.Name)
+	if _, err := e.Brain.CreateTask(ctx, t.WithDefaults()); err != nil {
+		return "", err
 	}
-	if err == nil {
-		err = e.Brain.DeleteTask(ctx, a.Name)
+	t, err := await.Task(ctx, e, a.Name)
+	if err != nil {
+		return "", err
 	}
+
+	err = e.Brain.DeleteTask(ctx, a.Name)
 	if t.Failed {
 		return "", errors.New(t.Reason)
 	}

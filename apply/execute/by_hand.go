@@ -47,21 +47,30 @@ func (c *convergence) recordSources(ctx context.Context, d *plan.Deployment) err
 			continue
 		}
 
-		now, err := c.Brain.App(ctx, s.App)
-		if err == nil {
-			now.App.Declared = s.Want.Declared
-			_, err = c.Brain.UpdateApp(ctx, now.App, app.RolloutOptions{}, false)
-		}
-		if errors.Is(err, app.ErrInvalid) { // a restored brain lacks the files of the apps that it has adopted
-			if err = source.Upload(ctx, c.Env, &d.Files.Uploads, now.App); err == nil {
-				_, err = c.Brain.UpdateApp(ctx, now.App, app.RolloutOptions{}, false)
-			}
-		}
-		if err == nil {
+		if err := c.recordSource(ctx, d, s); err == nil {
 			s.Seen.Declared = s.Want.Declared
 		} else if !errors.Is(err, app.ErrForbidden) { // an unchanged app needs no permissions
 			return fmt.Errorf("record the source of %s: %w", s.App, err)
 		}
 	}
 	return nil
+}
+
+// recordSource stores s.Want.Declared in the app as it is now.
+func (c *convergence) recordSource(ctx context.Context, d *plan.Deployment, s plan.Step) error {
+	now, err := c.Brain.App(ctx, s.App)
+	if err != nil {
+		return err
+	}
+	now.App.Declared = s.Want.Declared
+	if _, err := c.Brain.UpdateApp(ctx, now.App, app.RolloutOptions{}, false); !errors.Is(err, app.ErrInvalid) {
+		return err
+	}
+
+	// A restored brain lacks the files of the apps that it has adopted.
+	if err := source.Upload(ctx, c.Env, &d.Files.Uploads, now.App); err != nil {
+		return err
+	}
+	_, err = c.Brain.UpdateApp(ctx, now.App, app.RolloutOptions{}, false)
+	return err
 }

@@ -200,16 +200,9 @@ func (c *convergence) results() (begun []*plan.Step, failed []error) {
 // waiting while the brain watches the new version of an update. patient ends early if another step fails.
 func (c *convergence) converge(ctx, patient context.Context, s *service) {
 	defer close(s.done)
-	err := c.prepare(ctx, s)
-	getsNewProcesses := s.start || (s.HasChanges() && !s.Have.App.Stopped)
-	if err == nil && !c.NoStart && (!c.applying || getsNewProcesses) {
-		err = c.awaitDependencies(patient, s)
-	}
+	err := c.awaitTurn(ctx, patient, s)
 	if errors.Is(err, errSkipped) && ctx.Err() == nil && (s.HasChanges() || !s.IsRunning()) {
 		c.Progress.Info("%s was skipped, because another service has failed.", s.App)
-	}
-	if err == nil && s.start && !c.restarting && (s.Recreates() || !s.IsRunning()) {
-		err = preStart(ctx, c.Env, s.Want)
 	}
 	if err == nil && !c.leaves(s.Step) {
 		defer c.useStopTimeout(ctx, s)()
@@ -228,6 +221,26 @@ func (c *convergence) converge(ctx, patient context.Context, s *service) {
 	if s.rollout != 0 && !c.NoWait && (err == nil || errors.Is(err, errSkipped)) {
 		s.Err = s.quietly(c.Env).Rollout(ctx, s.rollout)
 	}
+}
+
+// awaitTurn does all that comes before the launch of a service: it creates the containers, waits for the dependencies, and runs the
+// pre_start hooks.
+func (c *convergence) awaitTurn(ctx, patient context.Context, s *service) error {
+	if err := c.prepare(ctx, s); err != nil {
+		return err
+	}
+
+	getsNewProcesses := s.start || (s.HasChanges() && !s.Have.App.Stopped)
+	if !c.NoStart && (!c.applying || getsNewProcesses) {
+		if err := c.awaitDependencies(patient, s); err != nil {
+			return err
+		}
+	}
+
+	if s.start && !c.restarting && (s.Recreates() || !s.IsRunning()) {
+		return preStart(ctx, c.Env, s.Want)
+	}
+	return nil
 }
 
 // prepare creates the containers that have to wait for their start.
@@ -361,13 +374,13 @@ func (c *convergence) sendService(ctx context.Context, s *service) (err error) {
 	if s.Action == plan.Create && errors.Is(err, app.ErrExists) && takeOverTask(ctx, c.Env, s.Step) {
 		err = send(ctx, c.Env, s.Step, app.RolloutOptions{})
 	}
-	if err == nil && s.Forced && s.Stored.Revision <= s.Have.App.Revision {
-		if s.Stored, err = c.Brain.Restart(ctx, s.App, -1); err != nil {
-			err = fmt.Errorf("recreate %s: %w", s.App, err)
-		}
-	}
 	if err != nil {
 		return err
+	}
+	if s.Forced && s.Stored.Revision <= s.Have.App.Revision {
+		if s.Stored, err = c.Brain.Restart(ctx, s.App, -1); err != nil {
+			return fmt.Errorf("recreate %s: %w", s.App, err)
+		}
 	}
 
 	s.sent = true

@@ -65,16 +65,21 @@ func isReplacedBy(f app.ForkStatus, project string, release int, all []app.Deplo
 
 // OpenRehearsal implements Rehearsals.
 func (e *Executor) OpenRehearsal(ctx context.Context, project string, release int) (Rehearsal, error) {
-	forks, forksErr := e.Brain.Forks(ctx) // first, so that the release of each is known
-	releases, err := e.Brain.Deploys(ctx)
-	err = cmp.Or(forksErr, err)
-	for _, f := range forks {
-		if err == nil && isReplacedBy(f, project, release, releases) {
-			err = e.CloseRehearsal(ctx, f.Name)
-		}
-	}
+	forks, err := e.Brain.Forks(ctx) // first, so that the release of each is known
 	if err != nil {
 		return Rehearsal{}, err
+	}
+	releases, err := e.Brain.Deploys(ctx)
+	if err != nil {
+		return Rehearsal{}, err
+	}
+	for _, f := range forks {
+		if !isReplacedBy(f, project, release, releases) {
+			continue
+		}
+		if err := e.CloseRehearsal(ctx, f.Name); err != nil {
+			return Rehearsal{}, err
+		}
 	}
 
 	request := app.ForkRequest{Name: rehearsalName(project, release), Purpose: app.ForkRehearsal}
@@ -127,10 +132,13 @@ func (e *Executor) rehearseRelease(ctx context.Context, d *plan.Deployment, rele
 	}
 
 	now, err := pinImages(ctx, e.Env, d)
-	if err == nil && !maps.Equal(now, images) {
-		err = app.Conflict("nothing was changed, because the tag of an image has moved during the rehearsal: deploy again")
+	if err != nil {
+		return err
 	}
-	return err
+	if !maps.Equal(now, images) {
+		return app.Conflict("nothing was changed, because the tag of an image has moved during the rehearsal: deploy again")
+	}
+	return nil
 }
 
 // pinImages returns the images that the steps would run now, by app. It fails if the brain would refuse a step, so nothing runs in the
@@ -238,19 +246,26 @@ func (e *Executor) perform(ctx context.Context, plan rehearsedPlan, r Rehearsal)
 	err = control.StopServices(ctx, e.Env, slices.DeleteFunc(state.Apps, func(s app.Status) bool {
 		return app.ProjectOf(s.App.Name) != p.Name || !slices.Contains(leaving, s.App.Name)
 	}), nil)
-	if err == nil {
-		_, err = e.Run(ctx, d)
+	if err != nil {
+		return err
+	}
+	if _, err := e.Run(ctx, d); err != nil {
+		return err
 	}
 
 	for _, s := range d.Steps { // a migration may break a service that hasn't changed
-		if err == nil && s.MustRun && !s.Want.Compose && s.Have.App.Stopped {
-			_, err = e.Brain.SetStopped(ctx, s.App, false)
+		if s.MustRun && !s.Want.Compose && s.Have.App.Stopped {
+			if _, err := e.Brain.SetStopped(ctx, s.App, false); err != nil {
+				return err
+			}
 		}
-		if err == nil && s.MustRun && (r.Healthy || s.HasChanges()) {
-			err = await.Quiet{Env: e.Env, App: s.App}.Ready(ctx, false)
+		if s.MustRun && (r.Healthy || s.HasChanges()) {
+			if err := (await.Quiet{Env: e.Env, App: s.App}).Ready(ctx, false); err != nil {
+				return err
+			}
 		}
 	}
-	return err
+	return nil
 }
 
 // failuresOnly is a StepReporter that keeps the steps and URLs of a fork from passing for those of the deploy.

@@ -122,10 +122,10 @@ func (e *Executor) beginRelease(ctx context.Context, d *plan.Deployment, trigger
 	r.keepLease(ctx)
 	for _, made := range rehearsed {
 		err := r.reservation.During(ctx, func(ctx context.Context) error { return e.rehearseRelease(ctx, d, made, trigger == app.TriggerUp) })
-		if err == nil {
-			_, err = e.Brain.BeginRelease(ctx, *requests[made.Project])
-		}
 		if err != nil {
+			return nil, r.end(ctx, r.progressAfter(ctx, err), err)
+		}
+		if _, err := e.Brain.BeginRelease(ctx, *requests[made.Project]); err != nil {
 			return nil, r.end(ctx, r.progressAfter(ctx, err), err)
 		}
 	}
@@ -230,14 +230,19 @@ func switchCopies(ctx context.Context, e *apply.Env, d *plan.Deployment) error {
 		}
 
 		e.Progress.Info("Stopping %s", step.App)
-		_, err := e.Brain.SetStopped(ctx, step.App, true)
-		if err == nil {
-			d.Steps[i].Have, err = await.Stopped(ctx, e, step.App)
-		}
-		if err != nil && !errors.Is(err, app.ErrNotFound) {
+		if err := stopAndWait(ctx, e, &d.Steps[i]); apply.IgnoreNotFound(err) != nil {
 			return fmt.Errorf("stop %s: %w", step.App, err)
 		}
 	}
 
 	return directories.MoveData(ctx, e, d.Layout, &d.Files.Uploads, d.ReleaseKey)
+}
+
+// stopAndWait stops the app of a step, and updates s.Have.
+func stopAndWait(ctx context.Context, e *apply.Env, s *plan.Step) (err error) {
+	if _, err := e.Brain.SetStopped(ctx, s.App, true); err != nil {
+		return err
+	}
+	s.Have, err = await.Stopped(ctx, e, s.App)
+	return err
 }

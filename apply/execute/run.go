@@ -294,11 +294,17 @@ func ProvideForCreation(ctx context.Context, e *apply.Env, d *plan.Deployment, d
 		apps = append(apps, s.Want)
 	}
 
-	if err = checkPorts(ctx, e, d.Steps); err == nil && !dryRun {
-		err = provide(ctx, e, d)
+	if err := checkPorts(ctx, e, d.Steps); err != nil {
+		return nil, err
 	}
-	if err == nil && len(d.Files.LogDrains) > 0 {
-		_, err = control.PutLogDrains(ctx, e, d.Files, dryRun)
+	if !dryRun {
+		if err := provide(ctx, e, d); err != nil {
+			return nil, err
+		}
 	}
+	if len(d.Files.LogDrains) == 0 {
+		return apps, nil
+	}
+	_, err = control.PutLogDrains(ctx, e, d.Files, dryRun)
 	return apps, err
 }

@@ -55,11 +55,10 @@ func (e *Executor) beginUp(ctx context.Context, d *plan.Deployment, attached boo
 	c.release = release
 	c.attached = attached
 	c.isConverting = len(d.Layout.ConvertingApps()) > 0
-	err = control.RemoveWithDrains(ctx, e.Env, orphans, c.StopTimeout, false) // first, because others may need their ports
-	if err == nil {
-		err = c.setUp(ctx, d)
+	if err := control.RemoveWithDrains(ctx, e.Env, orphans, c.StopTimeout, false); err != nil { // first, because others may need their ports
+		return nil, c.endUp(ctx, err)
 	}
-	if err != nil {
+	if err := c.setUp(ctx, d); err != nil {
 		return nil, c.endUp(ctx, err)
 	}
 	return c, nil

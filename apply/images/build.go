@@ -96,13 +96,16 @@ func cancelBuild(ctx context.Context, e *apply.Env, name string) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 
-	_, err := e.Brain.CancelTask(ctx, name)
-	if err == nil {
-		err = await.TaskStopped(ctx, e.Brain, name)
-	}
-	if err != nil && !errors.Is(err, app.ErrConflict) {
+	if err := cancelAndWait(ctx, e, name); err != nil && !errors.Is(err, app.ErrConflict) {
 		e.Progress.Warn("the build could not be cancelled: %v; '%s task cancel %s' tries again", err, e.ProgramName(), name)
 		return
 	}
 	e.Progress.Info("Build %s cancelled.", name)
+}
+
+func cancelAndWait(ctx context.Context, e *apply.Env, task string) error {
+	if _, err := e.Brain.CancelTask(ctx, task); err != nil {
+		return err
+	}
+	return await.TaskStopped(ctx, e.Brain, task)
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"lattice/apply"
+	"lattice/apply/localpath"
 	"lattice/apply/manifest"
 	"lattice/internal/safefs"
 )
@@ -25,30 +26,46 @@ func checkOut(ctx context.Context, g manifest.GitURL, dir string) (string, error
 		return "", apply.Fail(apply.BadInput, fmt.Errorf("%s: write #BRANCH or #BRANCH:DIRECTORY after it", g))
 	}
 
-	git := func(args ...string) error { return runGit(ctx, g, dir, args...) }
-	err := git("init", "--quiet")
-	if err == nil && git("fetch", "--quiet", "--depth=1", "origin", ref) == nil {
-		ref = "FETCH_HEAD"
-	} else if err == nil { // a server of plain files has no shallow copies, and an abbreviated commit can't be asked for
-		if err = git("fetch", "--quiet", "origin", ref); err == nil {
-			ref = "FETCH_HEAD"
-		} else if g.Ref != "" && strings.Trim(ref, "0123456789abcdef") == "" {
-			err = git("fetch", "--quiet", "--tags", "origin", "+refs/heads/*:refs/remotes/origin/*")
-		}
-	}
-	if err == nil {
-		err = git("checkout", "--quiet", "--detach", ref)
-	}
-	if _, none := safefs.InspectLink(filepath.Join(dir, ".gitmodules")); err == nil && none == nil {
-		err = git("submodule", "update", "--quiet", "--init", "--recursive")
-	}
-	if err == nil {
-		err = safefs.RemoveAll(filepath.Join(dir, ".git"))
-	}
-	if err != nil {
+	if err := fetchTree(ctx, g, ref, dir); err != nil {
 		return "", apply.Fail(apply.BadImage, fmt.Errorf("fetch %s: %w", g, err))
 	}
 	return subdirectory(g, dir)
+}
+
+// fetchTree puts the files of ref and of its submodules into dir, without .git.
+func fetchTree(ctx context.Context, g manifest.GitURL, ref, dir string) error {
+	if err := runGit(ctx, g, dir, "init", "--quiet"); err != nil {
+		return err
+	}
+	commit, err := fetchCommit(ctx, g, ref, dir)
+	if err != nil {
+		return err
+	}
+	if err := runGit(ctx, g, dir, "checkout", "--quiet", "--detach", commit); err != nil {
+		return err
+	}
+
+	if !localpath.IsMissing(filepath.Join(dir, ".gitmodules")) {
+		if err := runGit(ctx, g, dir, "submodule", "update", "--quiet", "--init", "--recursive"); err != nil {
+			return err
+		}
+	}
+	return safefs.RemoveAll(filepath.Join(dir, ".git"))
+}
+
+// fetchCommit fetches ref into the repository in dir, and returns the name that the commit has there.
+func fetchCommit(ctx context.Context, g manifest.GitURL, ref, dir string) (string, error) {
+	if runGit(ctx, g, dir, "fetch", "--quiet", "--depth=1", "origin", ref) == nil {
+		return "FETCH_HEAD", nil
+	}
+
+	// A server of plain files has no shallow copies, and an abbreviated commit can't be asked for.
+	err := runGit(ctx, g, dir, "fetch", "--quiet", "origin", ref)
+	mayBeAbbreviated := g.Ref != "" && strings.Trim(ref, "0123456789abcdef") == ""
+	if err == nil || !mayBeAbbreviated {
+		return "FETCH_HEAD", err
+	}
+	return ref, runGit(ctx, g, dir, "fetch", "--quiet", "--tags", "origin", "+refs/heads/*:refs/remotes/origin/*")
 }
 
 // subdirectory returns g.Dir in a checkout. It must be no link, which could point to the user's other files.

@@ -169,21 +169,33 @@ func (b *serviceBuilder) setSecrets(ctx context.Context, r app.BuildRequest) err
 			continue // it's external
 		}
 
-		content, err := source.ReadSecret(b.secrets[i])
-		var change api.SecretChange
-		if err == nil && b.rehearsed {
-			change, err = b.e.Brain.SetSecret(ctx, b.secrets[i].Name, content, true)
+		if err := b.setSecret(ctx, name, b.secrets[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// setSecret sets the secret s, which a build knows by a name.
+func (b *serviceBuilder) setSecret(ctx context.Context, name string, s compose.Secret) error {
+	failed := func(err error) error { return fmt.Errorf("set the secret %s for a build: %w", s.Name, err) }
+	content, err := source.ReadSecret(s)
+	if err != nil {
+		return failed(err)
+	}
+
+	if b.rehearsed {
+		change, err := b.e.Brain.SetSecret(ctx, s.Name, content, true)
+		if err != nil {
+			return failed(err)
 		}
 		if change.Changed && len(change.Apps) > 0 {
 			return apply.CannotRehearse("changing the secret " + name + ", which both a build and a service use,")
 		}
-		if err != nil {
-			return fmt.Errorf("set the secret %s for a build: %w", b.secrets[i].Name, err)
-		}
-		if _, err := b.e.Brain.SetSecret(ctx, b.secrets[i].Name, content, false); err != nil {
-			return fmt.Errorf("set the secret %s for a build: %w", b.secrets[i].Name, err)
-		}
 	}
 
+	if _, err := b.e.Brain.SetSecret(ctx, s.Name, content, false); err != nil {
+		return failed(err)
+	}
 	return nil
 }

@@ -19,10 +19,10 @@ import (
 // in the files nor in the cluster is an error.
 func Services(ctx context.Context, e *apply.Env, p source.ComposeProject, only []string, orphans bool,
 ) (apps []app.Status, tasks []app.Task, err error) {
-	if apps, err = e.Brain.Apps(ctx); err == nil {
-		tasks, err = e.Brain.Tasks(ctx)
+	if apps, err = e.Brain.Apps(ctx); err != nil {
+		return nil, nil, fmt.Errorf("list the services: %w", err)
 	}
-	if err != nil {
+	if tasks, err = e.Brain.Tasks(ctx); err != nil {
 		return nil, nil, fmt.Errorf("list the services: %w", err)
 	}
 

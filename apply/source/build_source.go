@@ -182,17 +182,20 @@ func (s *BuildContext) Pack(told func(done int64), skipped func(name, why string
 	}
 
 	r, w := io.Pipe()
-	go func() {
-		z, err := gzip.NewWriterLevel(w, gzip.BestSpeed)
-		if err == nil {
-			err = tarball.WriteTrees(&countingWriter{w: z, report: told}, s.reader, trees, skipped)
-		}
-		if err == nil {
-			err = z.Close()
-		}
-		w.CloseWithError(err)
-	}()
+	go func() { w.CloseWithError(s.compress(w, trees, told, skipped)) }()
 	return r
+}
+
+// compress writes trees to w as a compressed tar stream.
+func (s *BuildContext) compress(w io.Writer, trees []tarball.Tree, told func(done int64), skipped func(name, why string)) error {
+	z, err := gzip.NewWriterLevel(w, gzip.BestSpeed)
+	if err != nil {
+		return err
+	}
+	if err := tarball.WriteTrees(&countingWriter{w: z, report: told}, s.reader, trees, skipped); err != nil {
+		return err
+	}
+	return z.Close()
 }
 
 // A countingWriter reports how many bytes were written.

@@ -450,19 +450,28 @@ func keepVolumes(specs []manifest.Spec, project string) {
 
 // ReadFile reads a file of at most manifest.MaxBytes.
 func ReadFile(reader *safefs.Reader, path string) (compose.File, error) {
-	var content []byte
-	f, err := reader.Open(path)
-	if err == nil {
-		defer f.Close()
-		content, err = io.ReadAll(io.LimitReader(f, manifest.MaxBytes+1))
-	}
-	if err == nil && len(content) > manifest.MaxBytes {
-		err = fmt.Errorf("is larger than %s", human.Size(manifest.MaxBytes))
-	}
+	content, err := readLimited(reader, path)
 	if err != nil {
 		return compose.File{}, apply.Fail(apply.BadFile, fmt.Errorf("read %s: %w", path, err))
 	}
 	return compose.File{Name: path, Content: content}, nil
+}
+
+func readLimited(reader *safefs.Reader, path string) ([]byte, error) {
+	f, err := reader.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+
+	content, err := io.ReadAll(io.LimitReader(f, manifest.MaxBytes+1))
+	if err != nil {
+		return nil, err
+	}
+	if len(content) > manifest.MaxBytes {
+		return nil, fmt.Errorf("is larger than %s", human.Size(manifest.MaxBytes))
+	}
+	return content, nil
 }
 
 // TagOf returns the name of the tag that an app of the files uses.

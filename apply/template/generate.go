@@ -66,10 +66,11 @@ func (r *resolver) value(name string) (string, error) {
 
 	var err error
 	r.values[name] = placeholder.ReplaceAllStringFunc(r.definitions[name], func(text string) string {
-		if err == nil {
-			text, err = r.evaluate(name, expressionOf(text))
+		if err != nil {
+			return ""
 		}
 
+		text, err = r.evaluate(name, expressionOf(text))
 		r.expanded += len(text)
 		if r.expanded > maxExpansion {
 			err = fmt.Errorf("the values are larger than %d KiB", maxExpansion>>10)
