@@ -377,6 +377,7 @@ func (d *Files) addSpecs(specs []manifest.Spec, dir string, local []manifest.Loc
 	}
 
 	for _, s := range specs {
+		local = append(local, s.LocalFiles()...)
 		d.keepInputs(s, dir)
 	}
 	d.localPaths = append(d.localPaths, localpath.Abs(".env", dir))
