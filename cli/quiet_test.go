@@ -61,6 +61,7 @@ func TestQuiet(t *testing.T) {
 		{"revisions web", "2 1"},
 		{"routes", "web.lattice.test"},
 		{"connections", ""},
+		{"operations", ""},
 		{"top", "web/0"},
 		{"events web", "instance.running web/0 on cell-1"},
 		{"explain web", "app web  ✓ healthy: 1 of 1 instances are running"},
@@ -184,7 +185,7 @@ func TestQuiet(t *testing.T) {
 		`app-config-files app-export brain build-droplet cluster-set cluster-show cluster-simulate cluster-support-bundle compose completion
 		config cp dashboard debug-logs deploy docs doctor domain-add domain-ca domain-list domain-remove down env exec export-droplet
 		firewall-rules image-build image-push import-droplet install launch-droplet load-apparmor-profiles login user-logout logs
-		project-remove project-show
+		operation-cancel operation-show project-remove project-show
 		project-start project-stop project-use registry-login release remove-droplet repository ssh ssh-key-add ssh-key-remove sync
 		target-add target-remove target-use test tunnel uninstall up user-invite user-passwd visualize volume-import
 		volume-backups-passphrase volume-backups-check volume-backups-status catalog service-dump service-import service-prune

@@ -31,6 +31,7 @@ func TestOpenAPI(t *testing.T) {
 	a := newAPITour(t, c)
 	a.strays()
 	a.apps()
+	a.operations()
 	a.tasks()
 	a.readEverything()
 	a.cellProtocol(node)
@@ -59,6 +60,16 @@ func TestOpenAPI(t *testing.T) {
 
 const webApp = `{"name": "web", "image": "cluster/test", "env": {"GREETING": "hello"}, "secrets": [{"secret": "password"}],
 	"services": [{"service": "db"}], "routes": [{"host": "web"}, {"host": "web.example.com", "path": "/api", "options": {}}]}`
+
+func (a *apiTour) operations() {
+	a.do(`POST /deploys/reserve {"project": "reserved", "key": "k"}`)
+	release := decoded[app.Deploy](a.t, a.do(`POST /deploys/begin {"project": "late", "trigger": "up", "key": "k", "changed": ["web.late"]}`))
+	a.do(`GET /operations`)
+	a.do(`GET /operations/` + release.ID)
+	a.do(`GET /operations/` + release.ID + `?watch=true`)
+	a.do(`POST /operations/` + release.ID + `/cancel`)
+	must(a.c.FollowDeploy(a.t.Context(), release.ID, func(string) {}))(a.t)
+}
 
 func (a *apiTour) apps() {
 	a.do(`PATCH /variables/demo {"set": {"A": "1"}}`)

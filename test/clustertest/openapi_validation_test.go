@@ -130,6 +130,7 @@ func (a *apiTour) validate(request string, in *openapi3filter.RequestValidationI
 		t.Fatalf("%s: the document lacks the content type %q", request, kind)
 	case kind == "application/x-ndjson" || kind == "text/event-stream":
 		endless := in.Request.Method == http.MethodGet && in.Request.URL.Query().Get("lines") == ""
+		endless = endless || in.Route.Operation.OperationID == "reserveRelease"
 		return a.validateStream(request, documented.Value.Content[kind].Schema.Value, resp.Body, endless)
 	case kind == "application/json":
 		body = must(io.ReadAll(resp.Body))(t)

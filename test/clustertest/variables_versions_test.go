@@ -102,6 +102,10 @@ func TestVariablesChangeNothingElse(t *testing.T) {
 	must(c.Rollback(ctx, "idle.shop", 0))(t) // this undoes no edit
 	set("A", "5", app.DeploySucceeded, "Updating idle.shop")
 
-	must(c.BeginRelease(ctx, app.ReleaseRequest{Project: "shop", Trigger: app.TriggerUp, Key: "key", Changed: []string{"db.shop"}}))(t)
-	set("A", "3", app.DeployFailed, "a local command is deploying")
+	request := app.ReleaseRequest{Project: "shop", Trigger: app.TriggerUp, Key: "key", Changed: []string{"db.shop"}}
+	local := must(c.BeginRelease(ctx, request))(t)
+	queued := must(c.ChangeVariables(ctx, "shop", app.VariablesChange{Set: map[string]string{"A": "3"}}))(t)[0]
+	c.Wait("it waits for the local command", func() bool { return must(c.Operation(ctx, queued.ID))(t).WaitsFor == local.ID })
+	must(0, c.CancelOperation(ctx, local.ID))(t)
+	expectDeploy(t, c.Client, queued, app.DeploySucceeded, "Updating idle.shop")
 }
