@@ -6955,9 +6955,10 @@ components:
         - `new-version`: of an image that an app follows.
         - `receiver-failing`
         - `failed-logins`
+        - `operation-unfinished`: it can neither finish nor undo its work.
         - `background-work`: any other Problem.
       type: string
-      enum: [app-down, crash-loop, port-closed, requests-failing, out-of-memory, machine-lost, disk-full, disk-failed, memory-full, volume-full, certificate, task-failed, backup-failed, deploy-failed, copy-behind, failover, rollback, new-version, receiver-failing, failed-logins, background-work, ""]
+      enum: [app-down, crash-loop, port-closed, requests-failing, out-of-memory, machine-lost, disk-full, disk-failed, memory-full, volume-full, certificate, task-failed, backup-failed, deploy-failed, copy-behind, failover, rollback, new-version, receiver-failing, failed-logins, operation-unfinished, background-work, ""]
     AllowedImages:
       description: AllowedImages lists which images may run.
       type: object
@@ -10254,6 +10255,9 @@ components:
           items: {type: string}
         progress:
           description: what the brain is doing, until the fork is ready or has failed.
+          type: string
+        operation:
+          description: the ID of the operation that is creating or refreshing it.
           type: string
         urls:
           description: of all its apps.

@@ -30,7 +30,8 @@ const (
 	AlertNewVersion   AlertRule = "new-version" // of an image that an app follows
 	AlertDelivery     AlertRule = "receiver-failing"
 	AlertFailedLogins AlertRule = "failed-logins"
-	AlertBackground   AlertRule = "background-work" // any other Problem
+	AlertOperation    AlertRule = "operation-unfinished" // it can neither finish nor undo its work
+	AlertBackground   AlertRule = "background-work"      // any other Problem
 )
 
 // Limits for alerts.

@@ -168,12 +168,13 @@ type ForkStatus struct {
 	Name string `json:"name"` // of its project
 	Fork
 
-	Progress string       `json:"progress,omitempty"` // what the brain is doing, until the fork is ready or has failed
-	URLs     []string     `json:"urls"`               // of all its apps
-	Allow    []EgressRule `json:"allow"`              // the outgoing connections that it may make
-	Waiting  string       `json:"waiting,omitempty"`  // why an instance of a ready fork doesn't run
-	Asleep   bool         `json:"asleep,omitempty"`   // all of its running instances sleep
-	Stopped  bool         `json:"stopped,omitempty"`  // all of its apps were stopped, by a user or for its parent's quota
+	Progress  string       `json:"progress,omitempty"`  // what the brain is doing, until the fork is ready or has failed
+	Operation string       `json:"operation,omitempty"` // the ID of the operation that is creating or refreshing it
+	URLs      []string     `json:"urls"`                // of all its apps
+	Allow     []EgressRule `json:"allow"`               // the outgoing connections that it may make
+	Waiting   string       `json:"waiting,omitempty"`   // why an instance of a ready fork doesn't run
+	Asleep    bool         `json:"asleep,omitempty"`    // all of its running instances sleep
+	Stopped   bool         `json:"stopped,omitempty"`   // all of its apps were stopped, by a user or for its parent's quota
 
 	Public   bool   `json:"public,omitempty"`   // its routes have no password
 	Password string `json:"password,omitempty"` // for the user "fork"; only for editors, and never in lists

@@ -59,6 +59,10 @@ func (o *Op) Claim(ctx context.Context) (release func(), err error) {
 
 // Resume is Claim for an operation that an earlier leader has begun. It never waits.
 func (o *Op) Resume() (release func()) {
+	if o.spec.claim() == Nothing {
+		return func() {}
+	}
+
 	for _, project := range o.spec.Projects {
 		o.enqueue(project, ticket{claim: o.spec.claim(), since: time.Now()})
 	}
@@ -246,8 +250,7 @@ func (r *Runner) tryGrant(project string, own *place) finding {
 	now := time.Now()
 	queue := r.queues[project]
 	position := slices.Index(queue, own)
-	isStopping := slices.ContainsFunc(r.terms, func(term context.Context) bool { return term.Err() != nil })
-	if position < 0 || isStopping { // without a position, its operation has ended
+	if position < 0 || r.isStopping() { // without a position, its operation has ended
 		return finding{isOver: true}
 	}
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/internal/notify"
 	"lattice/internal/printable"
 )
 
@@ -32,12 +33,16 @@ type Op struct {
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 
-	overtaken sync.Map // the operations of which warnOfOverlaps has warned
-	ending    sync.Once
+	isInherited bool     // an earlier leader has begun it
+	overtaken   sync.Map // the operations of which warnOfOverlaps has warned
+
+	recording notify.Mutex // held while the record is saved, and guards hasEnded
+	hasEnded  bool
 
 	// Runner.mu guards these.
-	record  app.Operation
-	blocker *Op
+	record     app.Operation
+	blocker    *Op
+	checkpoint *checkpoint // replaced, and never modified
 }
 
 type opKey struct{}
@@ -75,6 +80,34 @@ func (o *Op) current() app.Operation {
 		record.Step = "Waiting for " + o.blocker.record.String()
 	}
 	return record
+}
+
+// stored returns the operation's record as it would be stored now.
+func (o *Op) stored() record {
+	o.runner.mu.Lock()
+	defer o.runner.mu.Unlock()
+	return record{Operation: o.record, Checkpoint: o.checkpoint}
+}
+
+// save stores the record with its checkpoint, if the operation has one and hasn't ended.
+func (o *Op) save() {
+	o.recording.Lock()
+	defer o.recording.Unlock()
+
+	rec := o.stored()
+	if o.hasEnded || rec.Checkpoint == nil {
+		return
+	}
+	o.runner.save(rec.noting(context.Cause(o.ctx)))
+}
+
+// noting returns rec with the user in its checkpoint who has cancelled it, if cause says so.
+func (rec record) noting(cause error) record {
+	if c, isCancelled := errors.AsType[cancellation](cause); isCancelled && rec.Checkpoint != nil {
+		rec.Checkpoint = new(*rec.Checkpoint)
+		rec.Checkpoint.CancelledBy = c.by
+	}
+	return rec
 }
 
 // edit calls change with Runner.mu held, and tells the operation's followers.
@@ -129,25 +162,54 @@ func (o *Op) Run(work func(context.Context) error) error {
 }
 
 // End records the result of the operation, which has succeeded if err is nil, and gives up its claims. It returns err, or says that the
-// operation was cancelled. Only the first call counts.
+// operation was cancelled. Only the first call counts. If the leader is stopping, unfinished work with a checkpoint is left to the next
+// one.
 func (o *Op) End(err error) error {
-	o.ending.Do(func() {
-		var state app.OperationState
-		state, err = result(err, context.Cause(o.ctx))
-		o.cancel(nil)
+	o.recording.Lock()
+	defer o.recording.Unlock()
+	if o.hasEnded {
+		return err
+	}
+	o.hasEnded = true
 
-		record := o.Record()
-		record.State = state
-		record.Step = ""
-		record.WaitsFor = ""
-		record.EndedAt = time.Now().UTC()
-		if err != nil {
-			record.Error = excerpt(err.Error(), maxErrorBytes)
-		}
-		o.runner.finish(o, record)
-	})
+	cause := context.Cause(o.ctx)
+	o.cancel(nil)
+	state, err := result(err, cause)
+	rec := o.stored().noting(cause)
+
+	o.runner.mu.Lock()
+	isStopping := o.runner.isStopping()
+	o.runner.mu.Unlock()
+	if err != nil && rec.Checkpoint != nil && isStopping {
+		o.runner.finish(o, rec)
+		return errHandedOver
+	}
+
+	if isStopping && state == app.OperationFailed {
+		state = app.OperationInterrupted
+	}
+	if o.isInherited && state == app.OperationFailed {
+		state = app.OperationInterrupted
+		err = fmt.Errorf("the leader has stopped or changed meanwhile, and %w", err)
+	}
+	if !isUnsettled(err) {
+		rec.Checkpoint = nil
+	}
+	rec.State = state
+	rec.Step = ""
+	rec.EndedAt = time.Now().UTC()
+	if err != nil {
+		rec.Error = excerpt(err.Error(), maxErrorBytes)
+	}
+	o.runner.finish(o, rec)
+
+	if rec.Checkpoint != nil && cause != nil { // it was only cut short, so the next attempt needn't wait
+		o.runner.unsettledChanged.Notify()
+	}
 	return err
 }
+
+var errHandedOver = fmt.Errorf("the leader is stopping, and the next one will finish or undo the operation (%w)", app.ErrUnavailable)
 
 // A cancellation is the cause with which a user ends an operation's context. It matches context.Canceled and app.ErrConflict.
 type cancellation struct{ by string }
@@ -196,5 +258,6 @@ func (o *Op) cancelFor(who app.Principal) error {
 		name = "Lattice"
 	}
 	o.cancel(cancellation{by: name})
+	o.save()
 	return nil
 }

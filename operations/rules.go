@@ -22,6 +22,7 @@ const (
 	Capture              // it copies data at one moment
 	Stop                 // it stops all apps
 	Removal              // it removes all apps, and perhaps their data
+	Drill                // it restores a backup into a fork, and removes the forks of earlier drills
 )
 
 // An outcome is what happens to an operation that meets an earlier one.
@@ -34,7 +35,7 @@ const (
 	cancel // it cancels the earlier one, and waits until that has been undone
 )
 
-// meetings has the outcome for a claim that arrives, by the claim that was there first.
+// meetings has the outcome for a claim that arrives, by the claim that was there first. A Drill only meets another one.
 var meetings = map[Claim]map[Claim]outcome{
 	Deploy:  {Deploy: wait, Planned: wait, Data: wait, Copy: wait, Capture: wait, Stop: wait, Removal: wait},
 	Planned: {Deploy: refuse, Planned: refuse, Data: refuse, Copy: wait, Capture: wait, Stop: refuse, Removal: refuse},
@@ -43,6 +44,7 @@ var meetings = map[Claim]map[Claim]outcome{
 	Capture: {Deploy: wait, Planned: wait, Data: wait, Copy: proceed, Capture: proceed, Stop: wait, Removal: wait},
 	Stop:    {Deploy: cancel, Planned: cancel, Data: wait, Copy: proceed, Capture: wait, Stop: wait, Removal: wait},
 	Removal: {Deploy: cancel, Planned: cancel, Data: wait, Copy: wait, Capture: wait, Stop: wait, Removal: wait},
+	Drill:   {Drill: refuse},
 }
 
 // StuckAfter is how long a change of apps can keep a copy of the data waiting. A deploy may hang for hours, and must not starve backups.
@@ -75,7 +77,7 @@ var claims = map[app.OperationKind]Claim{
 	app.OperationClone:       Nothing, // it reads a snapshot, and makes a new volume
 	app.OperationMove:        Nothing, // the scheduler holds its volumes, as for a drain
 	app.OperationFailover:    Nothing,
-	app.OperationDrill:       Nothing, // it reads backups
+	app.OperationDrill:       Drill,
 	app.OperationMaintenance: Nothing,
 }
 

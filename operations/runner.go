@@ -1,7 +1,8 @@
 // Package operations keeps track of the leader's long work, and decides what happens when two pieces of it meet in a project. It knows
 // no feature: a feature begins an operation, waits for its claims, does the work and ends it.
 //
-// rules.go has the pure table of claims, and claims.go the queue of each project. Begin with Runner.
+// rules.go has the pure table of claims, claims.go the queue of each project, and recovery.go what happens to interrupted work. Begin
+// with Runner.
 package operations
 
 import (
@@ -34,9 +35,16 @@ var ErrTooMany = fmt.Errorf("too many operations: %w", app.ErrUnavailable)
 
 // Config configures a Runner. All fields are required.
 type Config struct {
-	Store table.Store
-	Emit  func(app.Event)
-	Log   *slog.Logger
+	Store   table.Store
+	StoreID string // changes when the store is restored from a backup
+	Emit    func(app.Event)
+	Log     *slog.Logger
+}
+
+// A record is an operation as it is stored.
+type record struct {
+	app.Operation
+	Checkpoint *checkpoint `json:"checkpoint,omitempty"` // nil unless the work may be half done
 }
 
 // A Spec describes an operation to begin.
@@ -70,18 +78,25 @@ type Spec struct {
 type Runner struct {
 	cfg Config
 
-	saving  notify.Mutex    // held during save; locked before mu
-	unsaved map[string]bool // the IDs of the records that differ from the store
+	life    context.Context // of the work that Serve settles
+	endLife context.CancelFunc
 
-	changed       notify.Broadcast // after any change of an operation
-	queuesChanged notify.Broadcast
+	saving notify.Mutex // held during flush; locked before mu
+
+	changed          notify.Broadcast // after any change of an operation
+	queuesChanged    notify.Broadcast
+	unsettledChanged notify.Broadcast // wakes Serve
 
 	mu       sync.Mutex
-	records  map[string]app.Operation // by ID
-	open     map[string]*Op           // by ID
-	queues   map[string][]*place      // by project, in order of arrival
+	records  map[string]record   // by ID
+	unsaved  map[string]bool     // the IDs of the records that differ from the store
+	open     map[string]*Op      // by ID
+	queues   map[string][]*place // by project, in order of arrival
 	releases Releases
 	terms    []context.Context // see EndWith
+
+	settlers  map[app.OperationKind]settler
+	inherited []*Op // those that Serve has yet to settle
 }
 
 // Releases has the records of the operations that make releases.
@@ -90,28 +105,28 @@ type Releases interface {
 	Deploy(id string) (app.Deploy, bool)
 }
 
-// Open loads the records, and marks the operations that an earlier leader has left as interrupted.
+// Open loads the records. An operation that an earlier leader has left gets its claims back if it has a checkpoint, and is marked as
+// interrupted otherwise.
 func Open(cfg Config) (*Runner, error) {
-	records, err := table.Open[app.Operation](cfg.Store, recordKind)
+	records, err := table.Open[record](cfg.Store, recordKind)
 	if err != nil {
 		return nil, fmt.Errorf("load the operations: %w", err)
 	}
 
-	r := &Runner{cfg: cfg, records: records.All(), unsaved: map[string]bool{}, open: map[string]*Op{}, queues: map[string][]*place{}}
-	for _, id := range records.Damaged() { // they are only history
+	r := &Runner{
+		cfg:      cfg,
+		records:  records.All(),
+		unsaved:  map[string]bool{},
+		open:     map[string]*Op{},
+		queues:   map[string][]*place{},
+		settlers: map[app.OperationKind]settler{},
+	}
+	r.life, r.endLife = context.WithCancel(context.Background())
+	for _, id := range records.Damaged() { // nothing can be settled from them
 		r.unsaved[id] = true
 	}
-
-	for _, record := range records.All() {
-		if record.Ended() {
-			continue
-		}
-
-		record.State = app.OperationInterrupted
-		record.Error = "the leader has stopped or changed before it could record the result: check that, and run the command again if needed"
-		record.EndedAt = time.Now().UTC()
-		r.save(record)
-		cfg.Emit(endEvent(record))
+	for _, rec := range records.All() {
+		r.takeOver(rec)
 	}
 	return r, nil
 }
@@ -144,30 +159,45 @@ func (r *Runner) Begin(ctx context.Context, spec Spec) (*Op, error) {
 	spec.ID = cmp.Or(spec.ID, NewID())
 	spec.Projects = slices.Compact(slices.Sorted(slices.Values(spec.Projects)))
 
-	o := &Op{runner: r, spec: spec, owner: who, parent: parentOf(ctx, spec)}
-	o.record = app.Operation{
-		ID:        spec.ID,
-		Kind:      spec.Kind,
-		Projects:  spec.Projects,
-		Subject:   excerpt(spec.Subject, maxLineBytes),
-		User:      who.Name,
-		UserID:    who.ID,
-		ByAdmin:   isUnlimited(who) && spec.Cancel == nil,
-		State:     app.OperationRunning,
-		CreatedAt: time.Now().UTC(),
-	}
-	o.undo = context.WithValue(ctx, opKey{}, o)
-	o.ctx, o.cancel = context.WithCancelCause(o.undo)
-
-	record := o.record
+	o := r.newOp(ctx, spec, who)
+	begun := o.record
 	if err := r.add(o); err != nil {
 		o.cancel(nil)
 		return nil, err
 	}
-	if !spec.Unrecorded {
-		r.save(record)
+
+	if spec.Unrecorded {
+		r.flush() // otherwise the next leader could resume a removal that had ended before this deploy
+		return o, nil
 	}
+	r.save(record{Operation: begun})
 	return o, nil
+}
+
+func (r *Runner) newOp(ctx context.Context, spec Spec, who app.Principal) *Op {
+	o := &Op{runner: r, spec: spec, owner: who, parent: parentOf(ctx, spec), record: spec.newRecord(who)}
+	o.undo = context.WithValue(ctx, opKey{}, o)
+	o.ctx, o.cancel = context.WithCancelCause(o.undo)
+	return o
+}
+
+func (s Spec) newRecord(who app.Principal) app.Operation {
+	return app.Operation{
+		ID:        s.ID,
+		Kind:      s.Kind,
+		Projects:  s.Projects,
+		Subject:   excerpt(s.Subject, maxLineBytes),
+		User:      who.Name,
+		UserID:    who.ID,
+		ByAdmin:   isUnlimited(who) && s.Cancel == nil,
+		State:     app.OperationRunning,
+		CreatedAt: time.Now().UTC(),
+	}
+}
+
+// isStopping reports whether the term is ending. The caller holds r.mu.
+func (r *Runner) isStopping() bool {
+	return slices.ContainsFunc(r.terms, func(term context.Context) bool { return term.Err() != nil })
 }
 
 // isUnlimited reports whether who is an admin, or Lattice itself.
@@ -219,58 +249,72 @@ func (r *Runner) add(o *Op) error {
 	return nil
 }
 
-// finish replaces an open operation with its record.
-func (r *Runner) finish(o *Op, record app.Operation) {
+// finish replaces an open operation with its record, which hasn't ended if it's left to the next leader.
+func (r *Runner) finish(o *Op, rec record) {
 	if !o.spec.Unrecorded {
-		r.save(record)
+		r.save(rec)
 	}
-	if !o.spec.Unrecorded && !o.spec.NoEvent {
-		r.cfg.Emit(endEvent(record))
+	if !o.spec.Unrecorded && !o.spec.NoEvent && rec.Ended() {
+		r.cfg.Emit(endEvent(rec.Operation))
 	}
 
 	o.releaseAll()
 	o.edit(func() {
-		o.record = record
-		delete(r.open, record.ID)
+		o.record = rec.Operation
+		delete(r.open, rec.ID)
 	})
 }
 
 // save stores a record, and deletes those that it displaces. A failure doesn't stop the work, because a removal or a backup matters most
 // when the brain's disk is full. The record is then kept in memory, and stored with the next one.
-func (r *Runner) save(record app.Operation) {
-	r.saving.Lock()
-	defer r.saving.Unlock()
-
+func (r *Runner) save(rec record) {
 	r.mu.Lock()
-	r.records[record.ID] = record
-	r.unsaved[record.ID] = true
+	r.records[rec.ID] = rec
+	r.unsaved[rec.ID] = true
 	for _, id := range expired(slices.Collect(maps.Values(r.records))) {
 		delete(r.records, id)
 		r.unsaved[id] = true
 	}
+	r.mu.Unlock()
 
-	changed := map[string]app.Operation{}
+	r.flush()
+}
+
+// flush returns when the records that differ from the store are written, or that has failed.
+func (r *Runner) flush() {
+	r.saving.Lock()
+	defer r.saving.Unlock()
+
+	r.mu.Lock()
+	changed := map[string]record{}
 	for id := range r.unsaved {
 		changed[id] = r.records[id]
 	}
+	clear(r.unsaved)
 	r.mu.Unlock()
-
-	if err := r.write(changed); err != nil {
-		r.cfg.Log.Warn("can't record an operation", "operation", record.ID, "kind", record.Kind, "err", err)
+	if len(changed) == 0 {
 		return
 	}
-	clear(r.unsaved)
+
+	if err := r.write(changed); err != nil {
+		r.cfg.Log.Warn("can't record operations, will retry", "count", len(changed), "err", err)
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		for id := range changed {
+			r.unsaved[id] = true
+		}
+	}
 }
 
 // write stores records by ID, and deletes those that are zero.
-func (r *Runner) write(records map[string]app.Operation) error {
+func (r *Runner) write(records map[string]record) error {
 	rows := table.Batch{}
-	for id, record := range records {
-		if record.ID == "" {
+	for id, rec := range records {
+		if rec.ID == "" {
 			rows.Delete(recordKind, id)
 			continue
 		}
-		if err := rows.Put(recordKind, id, record); err != nil {
+		if err := rows.Put(recordKind, id, rec); err != nil {
 			return err
 		}
 	}
@@ -279,19 +323,20 @@ func (r *Runner) write(records map[string]app.Operation) error {
 
 // expired returns the IDs of the records that are no longer kept. It sorts all. What Lattice does by itself is counted apart, so that
 // frequent backups don't displace what users have done.
-func expired(all []app.Operation) (ids []string) {
+func expired(all []record) (ids []string) {
 	type group struct {
 		projects string
 		isOfUser bool
 	}
 
-	slices.SortFunc(all, newestFirst)
+	slices.SortFunc(all, func(a, b record) int { return newestFirst(a.Operation, b.Operation) })
 	counts := map[group]int{}
 	kept := 0
 	for _, o := range all {
 		g := group{strings.Join(o.Projects, " "), o.User != ""}
 		counts[g]++
-		if o.Ended() && (counts[g] > keptPerProject || kept >= keptInAll) {
+		isSettled := o.Ended() && o.Checkpoint == nil
+		if isSettled && (counts[g] > keptPerProject || kept >= keptInAll) {
 			ids = append(ids, o.ID)
 			continue
 		}
@@ -323,7 +368,7 @@ func (r *Runner) Changed() <-chan struct{} { return r.changed.Changed() }
 // Get returns an operation, and whether it is known.
 func (r *Runner) Get(id string) (app.Operation, bool) {
 	r.mu.Lock()
-	record := r.records[id]
+	record := r.records[id].Operation
 	if o := r.open[id]; o != nil {
 		record = o.current()
 	}
@@ -341,7 +386,10 @@ func (r *Runner) Get(id string) (app.Operation, bool) {
 // List returns all operations, newest first.
 func (r *Runner) List() []app.Operation {
 	r.mu.Lock()
-	all := maps.Clone(r.records)
+	all := map[string]app.Operation{}
+	for id, rec := range r.records {
+		all[id] = rec.Operation
+	}
 	for id, o := range r.open {
 		all[id] = o.current()
 	}

@@ -205,6 +205,8 @@ var allRights = map[string]string{
 	"leader/drills/run.go":      "a drill that only admins can change belongs to the cluster, like their backup plans",
 	"leader/previews/follow.go": "a preview ends with its branch, also if its user has left",
 
+	"leader/volumechanges/volumechanges.go": "it only deletes the copies that an interrupted operation has made itself",
+
 	"app/ownership/claim.go": "it checks names that a project already has, and those of adopted apps",
 	"auth/access/users.go":   "it identifies the admin token",
 	"node/brain/metrics.go":  "the port for metrics shows all projects",

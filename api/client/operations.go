@@ -12,11 +12,16 @@ import (
 	"lattice/app"
 )
 
-// cancelPatience is how long a caller whose context has ended waits for its operation to be undone.
-const cancelPatience = time.Minute
+// CancelPatience is how long a caller whose context has ended waits for its operation to be undone.
+const CancelPatience = time.Minute
 
 // ErrDetached, as the cause with which a context ends, leaves its operations running. Any other end cancels them.
 var ErrDetached = fmt.Errorf("the terminal was closed: %w", context.Canceled)
+
+// IsInterrupted reports whether ctx has ended in a way that should cancel its operations, as after Ctrl-C.
+func IsInterrupted(ctx context.Context) bool {
+	return ctx.Err() != nil && !errors.Is(context.Cause(ctx), ErrDetached)
+}
 
 // Operations returns the open operations and the last ones that have ended, newest first.
 func (c *Client) Operations(ctx context.Context) ([]app.Operation, error) {
@@ -90,7 +95,7 @@ func operate[In, Out any](ctx context.Context, c *Client, e api.Endpoint[In, Out
 	begun := make(chan string, 1)
 	defer context.AfterFunc(ctx, func() {
 		defer leave()
-		if !errors.Is(context.Cause(ctx), ErrDetached) {
+		if IsInterrupted(ctx) {
 			c.cancelOnceBegun(following, begun)
 		}
 	})()
@@ -122,7 +127,7 @@ func operate[In, Out any](ctx context.Context, c *Client, e api.Endpoint[In, Out
 
 // cancelOnceBegun cancels the operation whose ID will arrive, and gives its stream time to end, which ends following.
 func (c *Client) cancelOnceBegun(following context.Context, begun <-chan string) {
-	ctx, stop := context.WithTimeout(following, cancelPatience)
+	ctx, stop := context.WithTimeout(following, CancelPatience)
 	defer stop()
 
 	id := ""

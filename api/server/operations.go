@@ -133,8 +133,8 @@ func onProject(kind app.OperationKind, project string) operations.Spec {
 	return operations.Spec{Kind: kind, Projects: []string{project}, Subject: project}
 }
 
-// onDatabase describes the change of a database to another version.
-func onDatabase(name string) operations.Spec {
+// OnDatabase describes the change of a database to another version.
+func OnDatabase(name string) operations.Spec {
 	return operations.Spec{Kind: app.OperationUpgrade, Projects: []string{app.ProjectOf(name)}, Subject: "database " + name}
 }
 

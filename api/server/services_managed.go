@@ -68,7 +68,7 @@ func (s *server) upgradeService(c *gin.Context, r api.ServiceUpgrade) (w work[ap
 	if r.Image == "" {
 		return w, app.Invalid(`missing field "image": send an image, or a tag such as 18`)
 	}
-	w.Spec = onDatabase(c.Param("name"))
+	w.Spec = OnDatabase(c.Param("name"))
 	w.run = copyJob(s, s.versionJob(c, func(ctx context.Context, name string, step func(string)) error {
 		return s.cfg.Services.Upgrade(ctx, name, r.Image, s.appCheck(c), step)
 	}))
@@ -76,7 +76,7 @@ func (s *server) upgradeService(c *gin.Context, r api.ServiceUpgrade) (w work[ap
 }
 
 func (s *server) rollBackService(c *gin.Context, _ api.None) (w work[api.ServiceProgress], err error) {
-	w.Spec = onDatabase(c.Param("name"))
+	w.Spec = OnDatabase(c.Param("name"))
 	w.run = s.versionJob(c, s.cfg.Services.RollBack)
 	return w, nil
 }

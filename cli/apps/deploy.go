@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -285,13 +284,7 @@ func (d *deployCmd) remember(dir, name, project string) {
 func (d *deployCmd) follow(ctx context.Context, begun app.Deploy) (app.Deploy, error) {
 	progress := d.st.Engine(d.brain).Progress
 	release, err := d.brain.FollowDeploy(ctx, begun.ID, func(text string) { apply.Relay(progress, text) })
-	if ctx.Err() != nil && !errors.Is(context.Cause(ctx), client.ErrDetached) {
-		cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
-		defer cancel()
-		if d.brain.CancelDeploy(cleanup, begun.ID) == nil {
-			d.st.Info("\nThe release is being cancelled. '%s release show %s' waits for that.", d.st.Program, begun.ID)
-		}
-	}
+	cancelIfInterrupted(ctx, d.st, d.brain, begun)
 
 	switch {
 	case err != nil:

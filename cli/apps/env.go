@@ -207,9 +207,10 @@ func warnOfNamesake(ctx context.Context, st *cmdutil.Streams, c *client.Client, 
 func followVariables(ctx context.Context, st *cmdutil.Streams, c *client.Client, releases []app.Deploy) error {
 	progress := st.Engine(c).Progress
 	var failed []error
-	for _, d := range releases {
+	for i, d := range releases {
 		d, err := c.FollowDeploy(ctx, d.ID, func(text string) { apply.Relay(progress, text) })
 		if err != nil {
+			cancelIfInterrupted(ctx, st, c, releases[i:]...)
 			return err
 		}
 		if d.State != app.DeploySucceeded {

@@ -93,7 +93,8 @@ func forkChangeFlags(cmd *cobra.Command, c *app.ForkChange) {
 func awaitFork(ctx context.Context, st *cmdutil.Streams, c *client.Client, name string, out cmdutil.Format) error {
 	f, err := c.AwaitFork(ctx, name, func(text string) { st.Info("%s…", text) })
 	if err != nil {
-		if !errors.Is(err, app.ErrNotFound) {
+		isCancelled := client.IsInterrupted(ctx) && cancelFork(ctx, st, c, name)
+		if !errors.Is(err, app.ErrNotFound) && !isCancelled {
 			st.Info("The brain may still be working on it: see '%s fork show %s'.", st.Program, name)
 		}
 		return err
@@ -106,6 +107,25 @@ func awaitFork(ctx context.Context, st *cmdutil.Streams, c *client.Client, name 
 		return cmdutil.Fail(cmdutil.ExitCommand, errors.New(f.Error))
 	}
 	return err
+}
+
+// cancelFork cancels the creation or the refresh of a fork after ctx has ended, and reports whether it has said what that has left.
+func cancelFork(ctx context.Context, st *cmdutil.Streams, c *client.Client, name string) bool {
+	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), client.CancelPatience)
+	defer stop()
+
+	f, err := c.Fork(ctx, name)
+	if err != nil || f.Operation == "" || c.CancelOperation(ctx, f.Operation) != nil {
+		return false
+	}
+
+	st.Info("\nCancelling…")
+	f, err = c.AwaitFork(ctx, name, func(string) {})
+	if err != nil {
+		return false
+	}
+	st.Info("The fork %s has the state %s: %s", name, f.State, cmp.Or(f.Error, "it was too late to cancel"))
+	return true
 }
 
 // printFork prints everything about a fork but its error.

@@ -194,6 +194,31 @@ func followRelease(ctx context.Context, progress apply.Progress, c *client.Clien
 	return o, err
 }
 
+// cancelIfInterrupted cancels releases if the user has pressed Ctrl-C, and says what that has left.
+func cancelIfInterrupted(ctx context.Context, st *cmdutil.Streams, c *client.Client, releases ...app.Deploy) {
+	if !client.IsInterrupted(ctx) {
+		return
+	}
+	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), client.CancelPatience)
+	defer stop()
+
+	st.Info("\nCancelling…")
+	for _, d := range slices.Backward(releases) { // or the later ones would begin meanwhile
+		if err := c.CancelDeploy(ctx, d.ID); err != nil && !errors.Is(err, app.ErrConflict) {
+			st.Warn("can't cancel release %d: %v", d.Number, err)
+		}
+	}
+
+	for _, d := range releases {
+		o, err := c.FollowOperation(ctx, d.ID, func(app.Operation) {})
+		if err != nil {
+			st.Info("Release %d may still be running: '%s operation show %s' follows it.", d.Number, st.Program, d.ID)
+			continue
+		}
+		st.Info("The %s of %s has ended as %s. '%s release show %s' says what it has undone.", o.Kind, o.Target(), o.State, st.Program, d.ID)
+	}
+}
+
 // describeEnd says how an operation has ended.
 func describeEnd(o app.Operation) string {
 	text := fmt.Sprintf("The %s of %s", o.Kind, o.Target())

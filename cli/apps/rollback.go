@@ -137,11 +137,13 @@ func rollBackProject(cmd *cobra.Command, st *cmdutil.Streams, r app.ProjectRollb
 
 	progress := fmt.Sprintf("'%s release show %s' shows the progress", st.Program, d.ID)
 	if !e.NoWait {
+		begun := d
 		d, err = b.FollowDeploy(ctx, d.ID, func(text string) {
 			for line := range strings.Lines(text) {
 				st.Info("%s", strings.TrimSpace(line))
 			}
 		})
+		cancelIfInterrupted(cmd.Context(), st, b, begun)
 	}
 
 	switch {

@@ -10,7 +10,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -22,6 +21,7 @@ import (
 	"lattice/apply/database"
 	"lattice/internal/table"
 	"lattice/leader/images"
+	"lattice/operations"
 	"lattice/scheduler"
 )
 
@@ -38,7 +38,8 @@ type Config struct {
 	Images    *images.Images
 	Secrets   server.Secrets
 	Sessions  server.ExecSessions
-	Log       *slog.Logger
+
+	Operations *operations.Runner
 
 	// CheckEntry returns an error unless the principal of ctx may run code in an app.
 	CheckEntry func(ctx context.Context, name string, a app.App) error
@@ -46,16 +47,24 @@ type Config struct {
 
 // A Manager implements server.Services, and is safe for concurrent use.
 type Manager struct {
-	cfg       Config
-	records   *table.Table[record] // by the service's unique name
-	busy      sync.Map             // the names of the services that are being changed
-	unsettled chan struct{}        // wakes Run
+	cfg     Config
+	records *table.Table[record] // by the service's unique name
+	busy    sync.Map             // the names of the services that are being changed
 }
 
 // Open loads the records, and starts nothing.
 func Open(cfg Config) (*Manager, error) {
 	records, err := table.Open[record](cfg.Store, recordKind)
-	return &Manager{cfg: cfg, records: records, unsettled: make(chan struct{}, 1)}, err
+	if err != nil {
+		return nil, err
+	}
+
+	m := &Manager{cfg: cfg, records: records}
+	recovery.Register(cfg.Operations, m.finishChange)
+	for name := range records.All() {
+		m.adoptChange(name)
+	}
+	return m, nil
 }
 
 // Templates implements server.Services.
@@ -77,6 +86,7 @@ func (m *Manager) Create(ctx context.Context, name string, r api.ServiceRequest,
 	if err != nil {
 		return err
 	}
+	defer m.adoptChange(name) // it may have been removed during an upgrade
 	defer unlock()
 
 	now, _ := m.cfg.Scheduler.Status(name) // usually there is none

@@ -7,14 +7,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"lattice/api/server"
 	"lattice/app"
 	"lattice/app/sessions"
 	"lattice/apply/database"
-	"lattice/internal/backoff"
+	"lattice/leader/rollout"
 	"lattice/operations"
 )
 
@@ -27,11 +26,15 @@ import (
 // The new version only becomes the record's current one after step 2, so step 3 also undoes an upgrade that has failed,
 // was cancelled, or was left by another leader. Only the old version ever mounts the old volume.
 
-const (
-	pollInterval  = 200 * time.Millisecond
-	startLimit    = 15 * time.Minute // for one update of the app, including the pull
-	retryInterval = time.Minute
-)
+const startLimit = 15 * time.Minute // for one update of the app, including the pull
+
+// A goal is what an upgrade or a rollback is to achieve.
+type goal struct {
+	Name   string `json:"name"`   // of the service
+	Volume string `json:"volume"` // of the version that it should run
+}
+
+var recovery = operations.Recovery[goal]{Kinds: []app.OperationKind{app.OperationUpgrade}}
 
 // Upgrade implements server.Services.
 func (m *Manager) Upgrade(ctx context.Context, name, image string, check server.AppCheck, step func(string)) error {
@@ -97,6 +100,7 @@ func (m *Manager) RollBack(ctx context.Context, name string, step func(string)) 
 		if err := m.cfg.Images.CheckKept(ctx, serving(s.template, s.status.App, kept[0], s.Change)); err != nil {
 			return err
 		}
+		recovery.Checkpoint(ctx, goal{Name: name, Volume: kept[0].Volume})
 		if err := m.save(name, s.withCurrent(kept[0])); err != nil {
 			return err
 		}
@@ -107,18 +111,13 @@ func (m *Manager) RollBack(ctx context.Context, name string, step func(string)) 
 	})
 }
 
-// changeVersion calls do with a locked service that the user may change. Run settles whatever do leaves unfinished.
+// changeVersion calls do with a locked service that the user may change. finishChange settles whatever do leaves unfinished.
 func (m *Manager) changeVersion(ctx context.Context, name string, do func(service) error) error {
 	unlock, err := m.lock(name)
 	if err != nil {
 		return err
 	}
-	defer func() {
-		unlock()
-		if ctx.Err() != nil {
-			m.wake()
-		}
-	}()
+	defer unlock()
 
 	s, err := m.load(name)
 	if err != nil {
@@ -127,7 +126,18 @@ func (m *Manager) changeVersion(ctx context.Context, name string, do func(servic
 	if err := m.cfg.CheckEntry(ctx, name, s.status.App); err != nil {
 		return err
 	}
-	return do(s)
+
+	err = do(s)
+	if m.hasChange(name) {
+		return operations.Unsettled(err)
+	}
+	return err
+}
+
+// hasChange reports whether a service exists, and has an upgrade or a rollback that isn't settled.
+func (m *Manager) hasChange(name string) bool {
+	s, err := m.load(name)
+	return err == nil && s.Change != nil
 }
 
 // transfer copies the data to a new volume for the version to, which then becomes the current one.
@@ -146,6 +156,7 @@ func (m *Manager) transfer(ctx context.Context, s service, to version, step func
 		return fmt.Errorf("it needs two more volumes: %w", err)
 	}
 
+	recovery.Checkpoint(ctx, goal{Name: name, Volume: to.Volume})
 	s.Change = c
 	if err := m.save(name, s.record); err != nil {
 		return err
@@ -242,25 +253,20 @@ func (m *Manager) start(ctx context.Context, name string, edit func(app.App) app
 
 	ctx, cancel := context.WithTimeoutCause(ctx, startLimit, fmt.Errorf("%s wasn't ready after %v", a.Image, startLimit))
 	defer cancel()
-	for backoff.Sleep(ctx, pollInterval) {
-		now, err := m.cfg.Scheduler.Status(name)
-		if err != nil {
-			return nil, err
-		}
-		in, err := readyInstance(now, a)
-		if err != nil {
-			return nil, err
-		}
-		if in == nil {
-			continue
-		}
 
-		open := func(ctx context.Context, r sessions.Request) (sessions.Conn, error) {
-			return m.cfg.Sessions.Open(ctx, ctx, sessions.Spec{Actor: app.ActorFromContext(ctx), Target: *in, Request: r})
-		}
-		return &database.Server{App: a, Template: s.template, Open: open}, nil
+	var ready *app.Instance
+	judge := func(_ string, now app.Status) (isDone bool, err error) {
+		ready, err = readyInstance(now, a)
+		return ready != nil, err
 	}
-	return nil, context.Cause(ctx)
+	if err := rollout.Await(ctx, m.cfg.Scheduler, judge, name); err != nil {
+		return nil, err
+	}
+
+	open := func(ctx context.Context, r sessions.Request) (sessions.Conn, error) {
+		return m.cfg.Sessions.Open(ctx, ctx, sessions.Spec{Actor: app.ActorFromContext(ctx), Target: *ready, Request: r})
+	}
+	return &database.Server{App: a, Template: s.template, Open: open}, nil
 }
 
 // readyInstance returns the instance that runs the revision of a, nil if that takes longer, or why there won't be one.
@@ -299,46 +305,39 @@ func (m *Manager) save(name string, rec record) error {
 	})
 }
 
-func (m *Manager) wake() {
-	select {
-	case m.unsettled <- struct{}{}:
-	default:
-	}
-}
-
-// Run settles the changes that were interrupted, until ctx ends.
-func (m *Manager) Run(ctx context.Context) error {
-	var settling sync.WaitGroup
-	defer settling.Wait()
-
-	for {
-		for name, rec := range m.records.All() {
-			if rec.Change != nil {
-				settling.Go(func() { m.settleUnattended(ctx, name) })
-			}
-		}
-
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-m.unsettled:
-		case <-time.After(retryInterval):
-		}
-	}
-}
-
-func (m *Manager) settleUnattended(ctx context.Context, name string) {
-	if _, err := m.load(name); err != nil { // it was removed
+// adoptChange has the change of a service settled, if it has one.
+func (m *Manager) adoptChange(name string) {
+	s, err := m.load(name)
+	if err != nil || s.Change == nil {
 		return
 	}
-	unlock, err := m.lock(name)
+	wanted := cmp.Or(s.Change.To.Volume, s.Versions[0].Volume)
+	recovery.Adopt(m.cfg.Operations, server.OnDatabase(name), goal{Name: name, Volume: wanted})
+}
+
+// finishChange is the settler of recovery.
+func (m *Manager) finishChange(ctx context.Context, _ app.Operation, g goal) error {
+	unlock, err := m.lock(g.Name)
 	if err != nil {
-		return
+		return operations.Unsettled(err)
 	}
 	defer unlock()
 
-	ctx = app.WithPrincipal(ctx, app.ProjectPrincipal(app.ProjectOf(name)))
-	if err := m.settle(ctx, name, func(string) {}); err != nil && ctx.Err() == nil {
-		m.cfg.Log.Warn("can't restart a database after its upgrade", "app", name, "err", err)
+	ctx = app.WithPrincipal(operations.ForUndo(ctx), app.ProjectPrincipal(app.ProjectOf(g.Name)))
+	err = m.settle(ctx, g.Name, operations.FromContext(ctx).SetStep)
+	if m.hasChange(g.Name) {
+		return operations.Unsettled(fmt.Errorf("%s isn't running again yet, but all its data is kept: %w", g.Name, err))
 	}
+	if err != nil {
+		return err
+	}
+
+	s, err := m.load(g.Name)
+	if err != nil {
+		return err
+	}
+	if current := s.Versions[0]; current.Volume != g.Volume {
+		return fmt.Errorf("it was undone, so %s runs %s on its unchanged data", g.Name, current.Image)
+	}
+	return nil
 }

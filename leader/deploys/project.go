@@ -2,7 +2,10 @@ package deploys
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
+	"strings"
 
 	"lattice/api"
 	"lattice/app"
@@ -20,9 +23,13 @@ func (r *Runner) ProjectContents(ctx context.Context, project string) (api.Proje
 	return r.onProject(ctx, project, func(context.Context, *apply.Env, inspect.ProjectContents) error { return nil })
 }
 
+// projectRecovery finishes a stop, a start or a removal by running it again. Its state has the IDs of the volumes that a removal deletes.
+var projectRecovery = operations.Recovery[[]string]{Kinds: []app.OperationKind{app.OperationStop, app.OperationStart, app.OperationRemoval}}
+
 // StopProject implements server.ProjectLifecycle.
 func (r *Runner) StopProject(ctx context.Context, project string) (api.ProjectContents, error) {
 	return r.onProject(ctx, project, func(ctx context.Context, e *apply.Env, p inspect.ProjectContents) error {
+		projectRecovery.Checkpoint(ctx, nil)
 		return control.StopAll(ctx, e, p)
 	})
 }
@@ -30,6 +37,7 @@ func (r *Runner) StopProject(ctx context.Context, project string) (api.ProjectCo
 // StartProject implements server.ProjectLifecycle.
 func (r *Runner) StartProject(ctx context.Context, project string) (api.ProjectContents, error) {
 	return r.onProject(ctx, project, func(ctx context.Context, e *apply.Env, p inspect.ProjectContents) error {
+		projectRecovery.Checkpoint(ctx, nil)
 		return execute.StartAll(ctx, e, p)
 	})
 }
@@ -42,8 +50,43 @@ func (r *Runner) RemoveProject(ctx context.Context, project string, volumes []st
 
 	return r.onProject(ctx, project, func(ctx context.Context, e *apply.Env, p inspect.ProjectContents) error {
 		p.Volumes = slices.DeleteFunc(p.Volumes, func(v app.VolumeStatus) bool { return !slices.Contains(volumes, v.ID) })
+		var chosen []string // unlike the request's list, it's limited by what the project has
+		for _, v := range p.Volumes {
+			chosen = append(chosen, v.ID)
+		}
+
+		projectRecovery.Checkpoint(ctx, chosen)
 		return control.RemoveAll(ctx, e, p, len(p.Volumes) > 0)
 	})
+}
+
+// finishOnProject is the settler of projectRecovery. It has the rights that the operation's user has now.
+func (r *Runner) finishOnProject(ctx context.Context, o app.Operation, volumes []string) error {
+	if err := r.repeatOnProject(ctx, o, volumes); err != nil {
+		return fmt.Errorf("it wasn't finished ('ltc list --project %s' shows what is left): %w", o.Projects[0], err)
+	}
+	return nil
+}
+
+func (r *Runner) repeatOnProject(ctx context.Context, o app.Operation, volumes []string) error {
+	who, err := r.user(o.User, o.UserID)
+	if err != nil {
+		return err
+	}
+	if err := who.CheckEdit(o.Projects[0]); err != nil {
+		return err
+	}
+
+	ctx = app.WithPrincipal(ctx, who)
+	switch o.Kind {
+	case app.OperationStop:
+		_, err = r.StopProject(ctx, o.Projects[0])
+	case app.OperationStart:
+		_, err = r.StartProject(ctx, o.Projects[0])
+	default:
+		_, err = r.RemoveProject(ctx, o.Projects[0], volumes)
+	}
+	return err
 }
 
 // A projectAction changes a project, which has the contents p.
@@ -74,13 +117,36 @@ func (r *Runner) onProject(ctx context.Context, project string, do projectAction
 		if p, err = inspect.Project(ctx, e, project); err != nil {
 			return err
 		}
-		if err := do(ctx, e, p); err != nil {
+		err = do(ctx, e, p)
+		if errors.Is(err, context.Canceled) && ctx.Err() != nil {
+			return fmt.Errorf("%w, and %s", context.Cause(ctx), r.describeApps(project))
+		}
+		if err != nil {
 			return &api.Error{Message: apply.FailureText(err), Kinds: []error{err, app.ErrConflict}}
 		}
 		p, err = inspect.Project(ctx, e, project)
 		return err
 	})
 	return namesIn(p), err
+}
+
+// describeApps says how far a stop, a start or a removal has got.
+func (r *Runner) describeApps(project string) string {
+	var states []string
+	for _, name := range r.cfg.Scheduler.AppNames(project) {
+		switch a := r.appNow(name); {
+		case a == nil:
+		case a.Stopped:
+			states = append(states, name+" stopped")
+		default:
+			states = append(states, name+" started")
+		}
+	}
+
+	if len(states) == 0 {
+		return "it has left no apps"
+	}
+	return "it has left " + strings.Join(states, ", ")
 }
 
 func namesIn(p inspect.ProjectContents) api.ProjectContents {

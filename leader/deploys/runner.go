@@ -175,6 +175,8 @@ func Open(cfg Config) (*Runner, error) {
 	r.term, r.endTerm = context.WithCancelCause(context.Background())
 	context.AfterFunc(cfg.Term, func() { r.endTerm(errInterrupted) })
 
+	projectRecovery.Register(cfg.Operations, r.finishOnProject)
+
 	for _, rec := range records.All() { // now, because their clients may be back before Serve
 		if rec.Ended() {
 			continue

@@ -5,11 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"lattice/app"
-	"lattice/internal/changes"
+	"lattice/leader/rollout"
 )
 
 // This file has the releases whose changes somebody else makes: a client with its own engine, or the leader.
@@ -203,38 +204,24 @@ func (r *Runner) supervise(ctx context.Context, l *live) {
 // awaitVerdict waits until all rollouts of a release have ended, or one has failed.
 func (r *Runner) awaitVerdict(ctx context.Context, j journal) error {
 	revisions := map[string]uint64{}
-	var keys []changes.Key
 	for _, e := range j.apps() {
 		after := e.written(state{}).App
 		if e.Before.App != nil && after != nil && after.Revision != e.Before.App.Revision {
 			revisions[e.Name] = after.Revision
-			keys = append(keys, changes.Key{Kind: changes.App, Name: e.Name})
 		}
 	}
 
-	feed := r.cfg.Apps.Subscribe(keys...)
-	defer feed.Close()
-
-	for {
-		changed := feed.Changed()
-		for name, revision := range revisions {
-			switch a := r.appNow(name); {
-			case a == nil, a.Rollout == nil, a.Rollout.To != revision, a.Rollout.State == app.RolloutDone:
-				delete(revisions, name)
-			case a.Rollout.State == app.RolloutFailed:
-				return fmt.Errorf("revision %d of %s has failed: %s", revision, name, a.Rollout.Reason)
-			}
+	judge := func(name string, now app.Status) (bool, error) {
+		current := now.App.Rollout
+		if current == nil || current.To != revisions[name] {
+			return true, nil
 		}
-		if len(revisions) == 0 {
-			return nil
+		if current.State == app.RolloutFailed {
+			return true, fmt.Errorf("revision %d of %s has failed: %s", current.To, name, current.Reason)
 		}
-
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
+		return current.State == app.RolloutDone, nil
 	}
+	return rollout.Await(ctx, r.cfg.Apps, judge, slices.Collect(maps.Keys(revisions))...)
 }
 
 // Change makes a release from the new images that change gives to apps, with the source of the previous release. It

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/internal/changes"
+	"lattice/leader/rollout"
 )
 
 // revertTimeout is how long a failed deploy waits for the former versions to be back.
@@ -244,18 +244,6 @@ func (r *Runner) awaitRollouts(apps []string) {
 	ctx, cancel := context.WithTimeout(r.term, revertTimeout)
 	defer cancel()
 
-	for _, name := range apps {
-		feed := r.cfg.Apps.Subscribe(changes.Key{Kind: changes.App, Name: name})
-		for ctx.Err() == nil {
-			changed := feed.Changed()
-			if a := r.appNow(name); a == nil || !isRollingOut(*a) {
-				break
-			}
-			select {
-			case <-changed:
-			case <-ctx.Done():
-			}
-		}
-		feed.Close()
-	}
+	hasEnded := func(_ string, now app.Status) (bool, error) { return !isRollingOut(now.App), nil }
+	_ = rollout.Await(ctx, r.cfg.Apps, hasEnded, apps...) // after the timeout, the apps' own alerts take over
 }

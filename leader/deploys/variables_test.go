@@ -3,11 +3,13 @@ package deploys
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"testing"
 
 	"lattice/api"
 	"lattice/app"
 	"lattice/internal/table"
+	"lattice/operations"
 )
 
 // userNamed returns an admin for app.AdminName, and otherwise an editor.
@@ -22,8 +24,9 @@ func userNamed(name string) app.Principal {
 func runnerWithEditors(t *testing.T) *Runner {
 	r, err := Open(Config{
 		Store: &table.Memory{}, Term: t.Context(),
-		Caller: func(name string) (app.Principal, bool) { return userNamed(name), true },
-		Users:  func() []api.UserStatus { return []api.UserStatus{{Role: "editor", Projects: []string{"shop"}}} },
+		Operations: operations.InMemory(func(app.Event) {}, slog.New(slog.DiscardHandler)),
+		Caller:     func(name string) (app.Principal, bool) { return userNamed(name), true },
+		Users:      func() []api.UserStatus { return []api.UserStatus{{Role: "editor", Projects: []string{"shop"}}} },
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"lattice/app"
@@ -17,31 +16,34 @@ import (
 	"lattice/internal/ratelimit"
 	"lattice/internal/table"
 	"lattice/leader/forks"
+	"lattice/operations"
 	"lattice/scheduler"
 )
 
 // Config has the parts of the leader that a Set uses. All are required.
 type Config struct {
-	Store     table.Store
-	Scheduler *scheduler.Scheduler
-	Forks     *forks.Manager
-	Index     *app.ForkIndex
-	Backups   func() app.BackupStatus
-	Log       *slog.Logger
+	Store      table.Store
+	Scheduler  *scheduler.Scheduler
+	Forks      *forks.Manager
+	Index      *app.ForkIndex
+	Backups    func() app.BackupStatus
+	Operations *operations.Runner
+	Log        *slog.Logger
 }
 
 // A Set has the drills of all projects during a term. It implements server.Drills, and is safe for concurrent use.
 type Set struct {
 	cfg     Config
 	records *table.Table[app.Drill]   // by project
-	running sync.Map                  // the keys are projects
-	turns   ratelimit.Slots[struct{}] // of scheduled drills
+	slots   ratelimit.Slots[struct{}] // of scheduled drills
 }
 
 // Open loads the drills without starting any.
 func Open(cfg Config) (*Set, error) {
 	records, err := table.Open[app.Drill](cfg.Store, "restore-drills")
-	return &Set{cfg: cfg, records: records, turns: ratelimit.Slots[struct{}]{PerKey: maxScheduled}}, err
+	s := &Set{cfg: cfg, records: records, slots: ratelimit.Slots[struct{}]{PerKey: maxScheduled}}
+	recovery.Register(cfg.Operations, s.cleanUp)
+	return s, err
 }
 
 // List implements server.Drills.
@@ -55,7 +57,7 @@ func (s *Set) List(who app.Principal) (all []app.Drill) {
 	for _, project := range slices.Sorted(maps.Keys(records)) {
 		d := records[project]
 		d.Paused = d.Cron != "" && (!hasPlan(plans, project) || !s.hasApps(project))
-		_, d.Running = s.running.Load(project)
+		d.Running = s.cfg.Operations.IsClaimed(project, operations.Drill)
 		if s.cfg.Index.Parent(d.Fork) != project {
 			d.Fork = ""
 		}

@@ -12,6 +12,7 @@ import (
 	"lattice/app"
 	"lattice/app/fork"
 	"lattice/internal/backoff"
+	"lattice/operations"
 	"lattice/scheduler/cron"
 )
 
@@ -20,45 +21,69 @@ const (
 	startupDelay = 2 * time.Minute  // for the cells to report to a new leader
 	maxScheduled = 2                // drills at a time, besides those that users have started
 
+	retryDelay     = time.Hour // after a drill that was cancelled, or couldn't be recorded
 	drillTimeout   = 12 * time.Hour
 	removalTimeout = 2 * time.Minute
 )
+
+// recovery removes the fork of a drill whose leader has stopped.
+var recovery = operations.Recovery[struct{}]{Kinds: []app.OperationKind{app.OperationDrill}}
+
+// An attempt is a scheduled drill that has begun. If it isn't recorded, it stays due.
+type attempt struct{ dueAt, began time.Time }
 
 // Run runs the drills that are due, until ctx is done.
 func (s *Set) Run(ctx context.Context) error {
 	var jobs sync.WaitGroup
 	defer jobs.Wait()
 
+	attempts := map[string]attempt{} // by project
 	for more := backoff.Sleep(ctx, startupDelay); more; more = backoff.Tick(ctx, interval) {
 		for _, d := range s.List(app.System()) {
-			if cron.IsDue(d.NextAt, time.Now()) && !d.Paused && !d.Running {
-				jobs.Go(func() { s.runScheduled(ctx, d.Project) })
+			last := attempts[d.Project]
+			wasTried := last.dueAt.Equal(d.NextAt) && time.Since(last.began) < retryDelay
+			if !cron.IsDue(d.NextAt, time.Now()) || d.Paused || d.Running || wasTried {
+				continue
 			}
+
+			attempts[d.Project] = attempt{dueAt: d.NextAt, began: time.Now()}
+			spec := operations.Spec{Kind: app.OperationDrill, Projects: []string{d.Project}, Subject: d.Project, NoEvent: true}
+			work := func(ctx context.Context) error { return s.runScheduled(ctx, d.Project) }
+			jobs.Go(func() { _ = s.cfg.Operations.Run(ctx, spec, work) }) // its record has the result
 		}
 	}
 	return nil
 }
 
-func (s *Set) runScheduled(ctx context.Context, project string) {
-	if _, isRunning := s.running.LoadOrStore(project, nil); isRunning {
-		return
-	}
-	defer s.running.Delete(project)
-
-	release, err := s.turns.Acquire(ctx, struct{}{})
+func (s *Set) runScheduled(ctx context.Context, project string) error {
+	op := operations.FromContext(ctx)
+	op.SetStep("Waiting for the drills of other projects")
+	release, err := s.slots.Acquire(ctx, struct{}{})
 	if err != nil {
-		return
+		return err
 	}
 	defer release()
 
 	d, _ := s.records.Get(project)
 	if !cron.IsDue(d.NextAt, time.Now()) {
-		return
+		return errors.New("it was left out, because its schedule has changed")
 	}
-	if _, err := s.run(ctx, s.rightsOf(d), d, func(string) {}); err != nil && ctx.Err() == nil {
+
+	r, err := s.run(ctx, s.rightsOf(d), d, op.SetStep)
+	if err != nil && ctx.Err() == nil {
 		s.cfg.Log.Warn("can't save the result of a restore drill", "project", project, "err", err)
-		backoff.Sleep(ctx, time.Hour) // it's still due
 	}
+	if err != nil || r.failure == "" {
+		return err
+	}
+	return errors.New(r.failure)
+}
+
+// cleanUp is the settler of recovery.
+func (s *Set) cleanUp(ctx context.Context, o app.Operation, _ struct{}) error {
+	ctx = app.WithPrincipal(operations.ForUndo(ctx), app.System())
+	s.awaitRemoval(ctx, s.removeForks(ctx, o.Projects[0], "because it was interrupted"))
+	return errors.New("its fork was removed, so it has proved nothing: run it again")
 }
 
 // rightsOf returns the rights of those who can change the settings of d.
@@ -71,7 +96,7 @@ func (s *Set) rightsOf(d app.Drill) app.Principal {
 	return who
 }
 
-// RunNow implements server.Drills.
+// RunNow implements server.Drills. The caller has the project's claim for a drill.
 func (s *Set) RunNow(ctx context.Context, project string, progress func(string)) (app.Drill, error) {
 	who := app.PrincipalFromContext(ctx)
 	d, _ := s.records.Get(project)
@@ -83,11 +108,6 @@ func (s *Set) RunNow(ctx context.Context, project string, progress func(string))
 	if err := s.checkProject(who, project); err != nil {
 		return d, err
 	}
-
-	if _, isRunning := s.running.LoadOrStore(project, nil); isRunning {
-		return d, app.Conflict("a drill of %s is already running: 'ltc volume backups status' shows when it has ended", project)
-	}
-	defer s.running.Delete(project)
 
 	r, err := s.run(ctx, who, d, progress)
 	if err != nil || r.failure == "" {
@@ -109,6 +129,7 @@ func (s *Set) RunNow(ctx context.Context, project string, progress func(string))
 func (s *Set) run(ctx context.Context, who app.Principal, d app.Drill, progress func(string)) (result, error) {
 	ctx = app.WithPrincipal(ctx, who)
 	s.awaitRemoval(ctx, s.removeForks(ctx, d.Project, "to make room for the next drill"))
+	recovery.Checkpoint(ctx, struct{}{})
 	r := s.try(ctx, d, progress)
 	if ctx.Err() != nil {
 		s.removeForks(context.WithoutCancel(ctx), d.Project, "because it was interrupted")

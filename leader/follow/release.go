@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/internal/backoff"
+	"lattice/leader/rollout"
 )
 
 // An update is a new version that an app could get now.
@@ -181,18 +181,16 @@ func (p *project) start(ctx context.Context, u update) error {
 
 // await waits until the rollout of an update has succeeded.
 func (p *project) await(ctx context.Context, u update) error {
-	for backoff.Sleep(ctx, passPause) {
-		s, err := p.Scheduler.Status(u.app.Name)
-		switch a := s.App; {
-		case err != nil:
-			return err
+	judge := func(name string, now app.Status) (bool, error) {
+		switch a := now.App; {
+		case a.Image == "":
+			return true, fmt.Errorf("app %s %w", name, app.ErrNotFound)
 		case a.Rollout != nil && a.Rollout.State == app.RolloutFailed:
-			return fmt.Errorf("the update of %s has failed: %s", a.Name, a.Rollout.Reason)
+			return true, fmt.Errorf("the update of %s has failed: %s", name, a.Rollout.Reason)
 		case a.Digest != u.spec.Digest:
-			return errors.New(a.Name + " was given another image in the meantime")
-		case !isRollingOut(a):
-			return nil
+			return true, errors.New(name + " was given another image in the meantime")
 		}
+		return !isRollingOut(now.App), nil
 	}
-	return context.Cause(ctx)
+	return rollout.Await(ctx, p.Scheduler, judge, u.app.Name)
 }

@@ -221,6 +221,7 @@ func (m *Manager) status(p app.Project, apps []app.Status) app.ForkStatus {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if j := m.jobs[p.Name]; j != nil && !s.IsSettled() {
+		s.Operation = j.operation
 		s.Progress = j.progress
 		if waiting != "" && s.State != app.ForkRemoving {
 			s.Progress = waiting

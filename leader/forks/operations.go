@@ -36,12 +36,19 @@ func (m *Manager) operate(
 	copiesCurrentData := f.Source == app.ForkSource{}
 	spec.ClaimsNothing = !copiesCurrentData || f.Purpose == app.ForkRehearsal // the deploy that it rehearses has the claim
 
+	op, err := m.cfg.Operations.Begin(ctx, spec)
+	if err != nil {
+		return err
+	}
+	id := op.Record().ID
+	m.editJob(o.project.Name, func(j *job) { j.operation = id })
+
 	var failure error // it can quote data, which the fork only shows to those who may enter it
-	err := m.cfg.Operations.Run(ctx, spec, func(ctx context.Context) error {
+	err = op.Run(func(ctx context.Context) error {
 		o, failure = m.withCurrentParent(ctx, o)
 		if failure == nil {
 			o.progress = func(text string) {
-				operations.FromContext(ctx).SetStep(text)
+				op.SetStep(text)
 				progress(text)
 			}
 			failure = work(ctx, o)
@@ -73,20 +80,21 @@ func (m *Manager) withCurrentParent(ctx context.Context, o order) (order, error)
 	return m.prepare(ctx, p)
 }
 
-// addWarning keeps a warning about the data that a fork's job is copying, until takeWarnings is called.
-func (m *Manager) addWarning(name, text string) {
+// editJob changes the job of a fork, if it has one.
+func (m *Manager) editJob(name string, change func(*job)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if j := m.jobs[name]; j != nil {
-		j.warnings = append(j.warnings, text)
+		change(j)
 	}
 }
 
+// addWarning keeps a warning about the data that a fork's job is copying, until takeWarnings is called.
+func (m *Manager) addWarning(name, text string) {
+	m.editJob(name, func(j *job) { j.warnings = append(j.warnings, text) })
+}
+
 func (m *Manager) takeWarnings(name string) (all []string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if j := m.jobs[name]; j != nil {
-		all, j.warnings = j.warnings, nil
-	}
+	m.editJob(name, func(j *job) { all, j.warnings = j.warnings, nil })
 	return all
 }

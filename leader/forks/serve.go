@@ -36,10 +36,11 @@ var (
 
 // A job is the brain's work on a fork.
 type job struct {
-	cancel   context.CancelFunc
-	done     chan struct{}
-	progress string
-	warnings []string
+	cancel    context.CancelFunc
+	done      chan struct{}
+	operation string // its ID, once that has begun
+	progress  string
+	warnings  []string
 }
 
 // Serve lets jobs use a handler of the API, and removes expired forks, until ctx ends.

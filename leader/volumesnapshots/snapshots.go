@@ -22,6 +22,7 @@ import (
 	"lattice/app/sessions"
 	"lattice/exec"
 	"lattice/internal/notify"
+	"lattice/leader/volumechanges"
 	"lattice/scheduler"
 	"lattice/scheduler/volumes"
 )
@@ -320,6 +321,7 @@ func (k *Keeper) CloneSnapshot(ctx context.Context, id, name string, key app.Vol
 	}
 	defer unreserve()
 
+	volumechanges.Expect(ctx, volumechanges.Goal{ID: made.ID, IsNew: true})
 	_, err = k.order(ctx, []app.StoredVolume{v}, sessions.SnapshotOrder{
 		Action:   sessions.CloneSnapshot,
 		Snapshot: app.Snapshot{Name: name},
@@ -411,6 +413,7 @@ func (k *Keeper) rollBack(
 	if err != nil {
 		return app.SnapshotSet{}, err
 	}
+	volumechanges.Expect(ctx, volumechanges.Goal{ID: set[0].ID, Epoch: set[0].Epoch + 1, Base: name})
 	if err := k.whileHeld(ctx, set, func() error { return commit(set) }); err != nil {
 		return app.SnapshotSet{}, err
 	}

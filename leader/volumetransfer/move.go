@@ -13,12 +13,13 @@ import (
 	"lattice/app"
 	"lattice/app/sessions"
 	"lattice/exec"
+	"lattice/leader/volumechanges"
 	"lattice/leader/volumesnapshots"
 	"lattice/scheduler"
 	"lattice/scheduler/volumes"
 )
 
-// A Copier implements server.VolumeTransfers, and is safe for concurrent use.
+// A Copier implements server.VolumeTransfers and server.VolumeFailovers, and is safe for concurrent use.
 type Copier struct {
 	sched     *scheduler.Scheduler
 	volumes   *volumes.Controller
@@ -29,6 +30,19 @@ type Copier struct {
 // New returns a Copier that reaches cells through broker.
 func New(s *scheduler.Scheduler, broker *exec.Broker, snapshots *volumesnapshots.Keeper) Copier {
 	return Copier{sched: s, volumes: s.Volumes(), broker: broker, snapshots: snapshots}
+}
+
+// PlanFailover implements server.VolumeFailovers.
+func (vc Copier) PlanFailover(id, cell string) (app.VolumeFailover, error) {
+	return vc.volumes.PlanFailover(id, cell)
+}
+
+// FailOver implements server.VolumeFailovers.
+func (vc Copier) FailOver(ctx context.Context, id string, r app.VolumeFailoverRequest) (app.VolumeFailover, error) {
+	if v, err := vc.volumes.Find(id, app.VolumeKey{}); err == nil { // otherwise the failover says what is wrong
+		volumechanges.Expect(ctx, volumechanges.Goal{ID: id, Epoch: v.Epoch + 1})
+	}
+	return vc.volumes.FailOver(ctx, id, r)
 }
 
 // size returns the approximate size of a volume, 0 if it is unknown.

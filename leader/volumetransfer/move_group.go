@@ -16,6 +16,7 @@ import (
 	"lattice/app/sessions"
 	"lattice/exec"
 	"lattice/internal/backoff"
+	"lattice/leader/volumechanges"
 	"lattice/scheduler/volumes"
 )
 
@@ -85,6 +86,15 @@ func (vc Copier) move(ctx context.Context, m *volumes.Move, cell string, progres
 		}
 		next = append(next, volumes.NewEpoch{Volume: v, Cell: cell, Replacement: moved.ID})
 	}
+
+	var goals []volumechanges.Goal
+	for _, v := range m.Images {
+		goals = append(goals, volumechanges.Goal{ID: v.ID, Cell: cell})
+	}
+	for _, e := range next {
+		goals = append(goals, volumechanges.Goal{ID: e.Replacement, IsNew: true, Original: e.Volume.ID})
+	}
+	volumechanges.Expect(ctx, goals...)
 
 	if len(m.Images) > 0 && !m.Unwritable {
 		if err := vc.catchUp(ctx, m, cell, progress); err != nil {

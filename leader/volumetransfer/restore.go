@@ -13,6 +13,7 @@ import (
 	"lattice/app"
 	"lattice/app/sessions"
 	"lattice/internal/backoff"
+	"lattice/leader/volumechanges"
 	"lattice/operations"
 	"lattice/scheduler/volumes"
 )
@@ -60,6 +61,12 @@ func (b *Backups) restore(
 	if err := b.checkRoom(ctx, backups, all); err != nil {
 		return result, err
 	}
+
+	var goals []volumechanges.Goal
+	for _, v := range all {
+		goals = append(goals, volumechanges.Goal{ID: v.ID, IsNew: true})
+	}
+	volumechanges.Expect(ctx, goals...)
 
 	received := 0
 	defer func() {

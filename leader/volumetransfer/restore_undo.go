@@ -6,6 +6,7 @@ import (
 
 	"lattice/app"
 	"lattice/app/sessions"
+	"lattice/leader/volumechanges"
 )
 
 // renameTimeout is how long instances may have to wait for cells to rename the volumes that were set aside.
@@ -29,6 +30,8 @@ func (b *Backups) UndoRestore(ctx context.Context, ids []string) (app.VolumeProg
 			both = append(both, swap.Current.ID)
 		}
 	}
+
+	volumechanges.Expect(ctx, volumechanges.Goal{ID: swaps[0].Kept.ID, Key: swaps[0].Kept.Replaced.Volume})
 	release, err := b.holdAll(ctx, both, "is being restored")
 	if err != nil {
 		return app.VolumeProgress{}, err

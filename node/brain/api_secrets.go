@@ -76,7 +76,7 @@ func (l *leader) openServices() (err error) {
 		Secrets:    secretsAPI{l.sched, l.store.SecretsKey(), l},
 		Sessions:   execAPI{l.broker, l},
 		CheckEntry: l.checkEntry,
-		Log:        l.log.With("part", "services"),
+		Operations: l.operations,
 	})
 	return err
 }

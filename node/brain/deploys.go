@@ -65,7 +65,8 @@ func (l *leader) checkRestore(ctx context.Context, now, earlier app.App) error {
 	return l.images.CheckKept(ctx, earlier)
 }
 
-// serveDeploys lets deploys and forks use the API until ctx or the term ends. stop interrupts them, and waits for that.
+// serveDeploys lets deploys, forks and interrupted operations use the API until ctx or the term ends.
+// stop interrupts them, and waits for that.
 func (l *leader) serveDeploys(ctx context.Context, api http.Handler) (stop func()) {
 	l.operations.EndWith(ctx)
 	l.operations.EndWith(l.store.Term())
@@ -78,6 +79,13 @@ func (l *leader) serveDeploys(ctx context.Context, api http.Handler) (stop func(
 		l.deploys.Serve(ctx, api)
 	})
 	serving.Go(func() { l.forks.Serve(ctx, api) })
+	serving.Go(func() {
+		select {
+		case <-l.routesReady: // the cells have reported their instances and volumes
+			l.operations.Serve(ctx)
+		case <-ctx.Done():
+		}
+	})
 	return func() { unwatch(); cancel(); serving.Wait() }
 }
 

@@ -35,6 +35,7 @@ import (
 	"lattice/leader/previews"
 	"lattice/leader/push"
 	"lattice/leader/repositories"
+	"lattice/leader/volumechanges"
 	"lattice/leader/volumesnapshots"
 	"lattice/leader/volumetransfer"
 	"lattice/logs/drain"
@@ -197,10 +198,16 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 		Emit:         l.journal.Emit,
 		Log:          log.With("part", "sessions"),
 	})
-	l.operations, err = operations.Open(operations.Config{Store: l.store, Emit: l.journal.Emit, Log: log.With("part", "operations")})
+	l.operations, err = operations.Open(operations.Config{
+		Store:   l.store,
+		StoreID: l.store.ID(),
+		Emit:    l.journal.Emit,
+		Log:     log.With("part", "operations"),
+	})
 	if err != nil {
 		return nil, err
 	}
+	volumechanges.Register(l.operations, l.sched.Volumes())
 	l.snapshots = volumesnapshots.New(l.sched, l.broker, l.journal.Emit, log.With("part", "snapshots"))
 	l.volumes = volumetransfer.New(l.sched, l.broker, l.snapshots)
 	if err = l.openBackups(); err != nil {
@@ -276,7 +283,6 @@ func (l *leader) addParts(g *run.Group) {
 	g.Add("volume backups", l.backups.Run)
 	g.Add("snapshots", l.snapshots.Run)
 	g.Add("volumes of draining cells", func(ctx context.Context) error { return l.volumes.DrainCells(ctx, l.log) })
-	g.Add("upgrades of databases", l.services.Run)
 	g.Add("followed tags", l.followTags)
 	g.Add("logins", l.images.PruneLogins)
 	g.Add("repositories", l.repositories.Run) // stops after the API, so that its deploys are interrupted and not cancelled
@@ -293,6 +299,11 @@ func (l *leader) addParts(g *run.Group) {
 	g.Add("restore drills", l.drills.Run) // stops before the parts that it needs, or that would count as a failure
 	g.Add("alerts", l.alerts.Run)
 	g.Add("owners", l.owners.Run)
+	g.Add("operations", func(ctx context.Context) error { // stops first, so that work which loses another part is left to the next leader
+		l.operations.EndWith(ctx)
+		<-ctx.Done()
+		return nil
+	})
 }
 
 // close ends the term. All its parts must have stopped.
@@ -429,7 +440,7 @@ func (l *leader) serveAPI(ctx context.Context) error {
 		MetricsHistory:  l.history,
 		Web:             web.Handler(),
 		Deploys:         l.deploys,
-		VolumeFailovers: l.sched.Volumes(),
+		VolumeFailovers: l.volumes,
 		Backups:         l.backups,
 		Uploads:         l.pushes,
 		Settings:        settingsAPI{l},

@@ -31,12 +31,13 @@ func (l *leader) checkPreviews(who app.Principal, p app.Project, next app.Previe
 // openDrills needs l.forks.
 func (l *leader) openDrills() (err error) {
 	l.drills, err = drills.Open(drills.Config{
-		Store:     l.store,
-		Scheduler: l.sched,
-		Forks:     l.forks,
-		Index:     l.directory.Forks,
-		Backups:   l.backups.Status,
-		Log:       l.log.With("part", "restore drills"),
+		Store:      l.store,
+		Scheduler:  l.sched,
+		Forks:      l.forks,
+		Index:      l.directory.Forks,
+		Backups:    l.backups.Status,
+		Operations: l.operations,
+		Log:        l.log.With("part", "restore drills"),
 	})
 	return err
 }

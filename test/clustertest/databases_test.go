@@ -234,7 +234,12 @@ func testInterruptedDatabaseUpgrade(t *testing.T, fault string) {
 		cancel()
 		time.Sleep(30 * time.Second)
 
-		if s := c.waitReady("db.shop").Server; s.Major == "18" {
+		s := c.waitReady("db.shop").Server
+		o := must(c.Operations(t.Context()))(t)[0]
+		if hasSucceeded := o.State == app.OperationSucceeded; fault == "brain" && (!o.Ended() || hasSucceeded != (s.Major == "18")) {
+			t.Errorf("%s: it runs version %s, and the upgrade is %s: %s", step, s.Major, o.State, o.Error)
+		}
+		if s.Major == "18" {
 			c.expect("18, old rows, data " + s.Volume)
 			must(c.RollBackService(t.Context(), "db.shop", ignoreStep))(t)
 			volumes := must(c.Volumes(t.Context()))(t)
@@ -243,6 +248,36 @@ func testInterruptedDatabaseUpgrade(t *testing.T, fault string) {
 		}
 		c.expect("17, old rows, data")
 	}
+}
+
+func TestUpgradeThatCanNeitherFinishNorUndoIsAnAlert(t *testing.T) {
+	clustertest.Virtual(t, func(t *testing.T) {
+		c, cell := newDatabaseCluster(t)
+		hasAlert := func() bool {
+			return slices.ContainsFunc(must(c.Alerts(t.Context()))(t), func(a app.Alert) bool {
+				return a.Project == "shop" && strings.Contains(a.Command, "operation show")
+			})
+		}
+
+		must(c.UpgradeService(t.Context(), "db.shop", "18", ignoreStep))(t)
+		ctx, interrupt := context.WithCancel(t.Context())
+		defer interrupt()
+		c.refuses("canceled")(c.RollBackService(ctx, "db.shop", func(string) {
+			cell.PowerOff()
+			interrupt()
+		}))
+		time.Sleep(10 * time.Minute)
+		if !hasAlert() {
+			t.Fatalf("got the alerts %+v", must(c.Alerts(t.Context()))(t))
+		}
+
+		cell.Start()
+		time.Sleep(5 * time.Minute)
+		c.expect("17, old rows, data data-2")
+		if hasAlert() {
+			t.Error("the alert has outlasted its cause")
+		}
+	})
 }
 
 func TestBrainBackupDuringDatabaseUpgrade(t *testing.T) {

@@ -82,6 +82,20 @@ func testRestoreDrills(t *testing.T) {
 		t.Errorf("the doctor says %s", text)
 	}
 
+	t.Log("a second drill is refused, and a new leader removes the fork of the first")
+	c.Program("hang", func(p *clustertest.Process) int {
+		p.Sleep(time.Hour)
+		return 0
+	})
+	must(0, c.PlanDrill(ctx, "shop", app.DrillSettings{Check: &app.AppCommand{App: "db", Command: []string{"hang"}}}))(t)
+	first := inBackground(func() error { return onlyError(c.RunDrill(ctx, "shop", ignoreStep)) })
+	time.Sleep(time.Minute)
+	failDrill(t, c, "ltc operation cancel")
+	c.Brain.PowerOff()
+	c.Brain.Start()
+	<-first
+	c.Wait("the fork is gone", func() bool { return len(must(c.Forks(ctx))(t)) == 0 && !must(c.BackupStatus(ctx))(t).Drills[0].Running })
+
 	t.Log("a failed check is an alert without its output")
 	must(0, c.PlanDrill(ctx, "shop", app.DrillSettings{Check: &app.AppCommand{App: "db", Command: []string{"find-row", "fail"}}}))(t)
 	failed := failDrill(t, c, "written by")
