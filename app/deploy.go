@@ -175,9 +175,10 @@ func (p Project) CheckRepository(repository string, a App) error {
 			refusal := Forbidden("%s may not use %s, because its files were sent to the brain: deploy them with 'ltc apply'", a.Name, what)
 			return perm.withCause(refusal, what)
 		default:
-			refusal := Forbidden("%s may not use %s, because it comes from a repository: if you trust everybody who can commit to that, "+
-				"ask an admin to run 'ltc project allow %s %s --repository %s'", a.Name, what, p.Name, perm, repository)
-			return perm.withCause(refusal, what)
+			refusal := Forbidden("%s may not use %s, because it comes from a repository, and everybody who can commit to that would "+
+				"get this access", a.Name, what)
+			return WithRemedies(perm.withCause(refusal, what),
+				NewAdminRemedy("allows it, if you trust them all", "project", "allow", p.Name, perm.String(), "--repository", repository))
 		}
 	}
 

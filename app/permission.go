@@ -269,7 +269,7 @@ func (p Project) Check(perm Permission, what string) error {
 		return nil
 	}
 	refusal := perm.withCause(Forbidden("the project %s may not use %s", p.Name, what), what)
-	return WithRemedies(refusal, NewAdminRemedy("allows it", "project", "allow", p.Name, string(perm)))
+	return WithRemedies(refusal, NewAdminRemedy("allows it", "project", "allow", p.Name, perm.String()))
 }
 
 // withCause marks the refusal of a resource that takes perm as an ErrDirectoryNotAllowed, if the resource is a directory of a cell.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -44,6 +45,88 @@ func TestAdviceIsValid(t *testing.T) {
 		t.Errorf("found only %d commands in messages", count)
 	}
 }
+
+// A remedy is a list of arguments, which the test above can't see in a message.
+func TestRemediesAreValid(t *testing.T) {
+	root := documentedRoot()
+	count := 0
+	walkRemedyCode(t, func(at string, n ast.Node) {
+		if literal, ok := n.(*ast.CompositeLit); ok && literal.Type != nil && types.ExprString(literal.Type) == "app.Remedy" {
+			t.Errorf("%s: use app.NewRemedy, so that the command is checked", at)
+		}
+
+		call, ok := n.(*ast.CallExpr)
+		if !ok || !remedyFunction.MatchString(types.ExprString(call.Fun)) {
+			return
+		}
+
+		var words []string
+		for _, arg := range call.Args[1:] {
+			words = append(words, textOf(arg))
+		}
+		count++
+		if err := checkRemedy(root, words); err != nil {
+			t.Errorf("%s: the remedy %q doesn't work: %v", at, words, err)
+		}
+	})
+	if count < 40 {
+		t.Errorf("found only %d remedies", count)
+	}
+}
+
+func TestInvalidRemediesAreFound(t *testing.T) {
+	root := documentedRoot()
+	for _, words := range [][]string{{}, {"operation", "cancel"}, {"operation show", "%s"}, {"start", "APP"}, {"start", "%s", "--now"}} {
+		if checkRemedy(root, words) == nil {
+			t.Errorf("%q is accepted", words)
+		}
+	}
+}
+
+var remedyFunction = regexp.MustCompile(`^(app\.)?New(Admin)?Remedy$`)
+
+// checkRemedy checks the arguments of a remedy, which must work without any change.
+func checkRemedy(root *cobra.Command, words []string) error {
+	line := strings.Join(words, " ")
+	if len(words) == 0 || len(strings.Fields(line)) != len(words) || line != strings.ToLower(line) {
+		return errors.New("each argument must be one word, and no placeholder")
+	}
+	return checkCommandLine(root, line)
+}
+
+// walkRemedyCode calls visit for each node of the Go files that mention remedies, without the tests.
+func walkRemedyCode(t *testing.T, visit func(at string, n ast.Node)) {
+	files := token.NewFileSet()
+	err := filepath.WalkDir("..", func(path string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case d.IsDir() && slices.Contains(notOurCode, d.Name()):
+			return fs.SkipDir
+		case !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go"):
+			return nil
+		}
+
+		code, err := os.ReadFile(path)
+		if err != nil || !strings.Contains(string(code), "Remedy") {
+			return err
+		}
+		file, err := parser.ParseFile(files, path, code, parser.SkipObjectResolution)
+		if err != nil {
+			return err
+		}
+		for n := range ast.Preorder(file) {
+			visit(files.Position(n.Pos()).String(), n)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// notOurCode has the names of the directories whose messages aren't for users of Lattice.
+var notOurCode = []string{".git", "build", "examples", "test", "testdata", "vendor"}
 
 func TestInvalidAdviceIsFound(t *testing.T) {
 	root := documentedRoot()
@@ -155,7 +238,7 @@ func messages(t *testing.T) map[string]string {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && slices.Contains([]string{".git", "build", "examples", "test", "testdata", "vendor"}, d.Name()):
+		case d.IsDir() && slices.Contains(notOurCode, d.Name()):
 			return fs.SkipDir
 		case strings.HasSuffix(path, ".js"):
 			text, err := os.ReadFile(path)

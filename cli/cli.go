@@ -64,7 +64,7 @@ func Main(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io
 		return interrupted
 	}
 
-	st.PrintError(err)
+	st.PrintErrorOf(cmd, err)
 	return failed
 }
 

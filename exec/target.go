@@ -40,6 +40,9 @@ func FindInstance(st app.Status, index int) (app.Instance, error) {
 	if i := slices.IndexFunc(all, func(in app.Instance) bool { return in.AtRest() && (index == app.NoIndex || in.Index == index) }); i >= 0 {
 		return all[i], nil
 	}
+	if why == nil && st.App.Stopped {
+		why = app.WithRemedies(app.Conflict("%s is stopped, and has no instances", name), app.NewRemedy("starts it", "start", name))
+	}
 	if why == nil {
 		why = app.Conflict("%s has no instances: scale or start it first", name)
 	}

@@ -145,8 +145,7 @@ func (o *Op) await(ctx context.Context, project string, own *place) error {
 		case f.isOver:
 			return cmp.Or(context.Cause(ctx), errStopping)
 		case f.outcome == refuse && !isQuiet:
-			return app.Conflict("nothing was changed, because %s is under way: try again when it has ended. %s",
-				f.because.Record(), advice(f.because))
+			return refusal(f.because)
 		case f.outcome == proceed:
 			o.warnOfOverlaps(own.claim, f.overtakes)
 			return nil
@@ -171,6 +170,14 @@ func (o *Op) await(ctx context.Context, project string, own *place) error {
 		awaitChange(ctx, changed, f.retryAt)
 	}
 	return context.Cause(ctx)
+}
+
+// refusal returns the error of an operation that doesn't wait for other.
+func refusal(other *Op) error {
+	err := app.Conflict("nothing was changed, because %s is under way, and has to end first", other.Record())
+	return app.WithRemedies(app.WithCause(err, app.ErrOperationUnderWay),
+		app.NewRemedy("follows it", "operation", "show", other.spec.ID),
+		app.NewRemedy("cancels it", "operation", "cancel", other.spec.ID))
 }
 
 func advice(other *Op) string {

@@ -97,7 +97,8 @@ func (s *Scheduler) collectStray(a *adoption, in app.Instance) error {
 	case isTask, isApp && in.Task != nil:
 		return fmt.Errorf("app or task %q %w: discard its strays, or remove the app or delete the task and adopt again", in.App, app.ErrExists)
 	case i < 0:
-		return app.Conflict("its cell doesn't know its settings: 'ltc cluster adopt --discard %s' stops it", in.App)
+		return app.WithRemedies(app.Conflict("its cell doesn't know its settings"),
+			app.NewRemedy("stops it", "cluster", "adopt", "--discard", in.App))
 	}
 	if err := s.checkStrayRole(&reported[i]); err != nil {
 		return err

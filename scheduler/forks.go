@@ -70,7 +70,8 @@ func (s *Scheduler) AddFork(p app.Project, apps []app.App) error {
 	case isTaken:
 		return fmt.Errorf("the project %s %w: choose another name for the fork", p.Name, app.ErrExists)
 	case siblings >= app.MaxForks:
-		return app.Conflict("%s has %d forks, which is the limit: remove one of those in 'ltc fork list'", p.Fork.Parent, siblings)
+		return app.WithRemedies(app.Conflict("%s has %d forks, which is the limit, so one has to be removed first", p.Fork.Parent, siblings),
+			app.NewRemedy("shows them", "fork", "list"))
 	}
 	if err := cmp.Or(p.Validate(), overQuota); err != nil {
 		return err

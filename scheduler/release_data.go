@@ -148,7 +148,8 @@ func (s *Scheduler) CheckRestorePoint(ctx context.Context, a app.App) error {
 }
 
 func restoredAlready(name string) error {
-	return app.Invalid("the data of %s was already restored: 'ltc volume snapshots %s' lists its snapshots", name, name)
+	return app.WithRemedies(app.Invalid("the data of %s was already restored", name),
+		app.NewRemedy("lists its snapshots", "volume", "snapshots", name))
 }
 
 // atRestorePoint returns a at the revision of its RestorePoint. The caller holds s.writeMu.

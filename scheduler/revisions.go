@@ -91,8 +91,9 @@ func (s *Scheduler) rolledBack(ctx context.Context, now app.App, revision uint64
 // such as the directory from which a volume was made. A rollout that hasn't ended can always be called off.
 func checkRollbackKeepsData(now, to app.App) error {
 	if now.IsService() && !slices.Equal(now.Volumes, to.Volumes) {
-		return app.Invalid("nothing was rolled back, because revision %d of the database %s has other volumes: "+
-			"'ltc service rollback %[2]s' undoes an upgrade", to.Revision, now.Name)
+		return app.WithRemedies(
+			app.Invalid("nothing was rolled back, because revision %d of the database %s has other volumes", to.Revision, now.Name),
+			app.NewRemedy("undoes an upgrade", "service", "rollback", now.Name))
 	}
 	if to.Revision == lastGoodRevision(now) {
 		return nil

@@ -19,18 +19,20 @@ func (s *Scheduler) runAsApp(t app.Task) (app.Task, error) {
 	unattended := t.Schedule != ""
 	switch {
 	case !exists:
-		return t, app.Invalid("there is no app %s to run as: 'ltc list' shows the apps", t.As)
+		return t, app.WithRemedies(app.Invalid("there is no app %s to run as", t.As),
+			app.NewRemedy("shows the apps", "list"))
 	case a.GuardsData():
 		return t, app.Conflict("a failed update may have changed the data of %s: %s", a.Name, app.DataChangedAdvice(a.Name))
 	case a.Stopped && unattended:
-		return t, app.Conflict("%s is stopped", a.Name)
+		return t, app.WithRemedies(app.Conflict("%s is stopped", a.Name), app.NewRemedy("starts it", "start", a.Name))
 	}
 
 	if proven := s.fallbackOf(&a); unattended && proven != nil && proven.Revision < a.Revision { // the update may yet fail
 		a = withRevision(a, *proven)
 	}
 	if off := disabledFeature(s.features, a); off != "" {
-		return t, app.Invalid("the feature %s is disabled: ask an admin to run 'ltc cluster feature enable %[1]s'", off)
+		return t, app.WithRemedies(app.Invalid("the feature %s is disabled", off),
+			app.NewAdminRemedy("enables it", "cluster", "feature", "enable", string(off)))
 	}
 
 	t.App = t.RunAs(a)

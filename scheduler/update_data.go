@@ -248,8 +248,8 @@ func withoutPending(a app.App, chosen func(index int) bool) app.App {
 func (s *Scheduler) KeepData(ctx context.Context, name string) (app.App, error) {
 	return s.changeApp(name, func(a app.App) (app.App, app.StoreChange, error) {
 		if !a.GuardsData() {
-			return a, app.StoreChange{}, app.Invalid("no instance of %s waits because an update has changed its data: "+
-				"'ltc rollback %s' only changes the revision", name, name)
+			return a, app.StoreChange{}, app.WithRemedies(app.Invalid("no instance of %s waits because an update has changed its data", name),
+				app.NewRemedy("only changes the revision", "rollback", name))
 		}
 		return withoutPending(a, anyIndex), app.StoreChange{}, nil
 	}, func(_, after app.App) {

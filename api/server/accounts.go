@@ -121,7 +121,8 @@ func (s *server) removeNamedToken(c *gin.Context) error {
 	all, _ := s.listNamedTokens(c)
 	i := slices.IndexFunc(all, func(t app.NamedToken) bool { return t.ID == c.Param("id") })
 	if i < 0 {
-		return api.Errorf(app.ErrNotFound, "there is no token %.100q: 'ltc token list' lists the tokens", c.Param("id"))
+		return app.WithRemedies(api.Errorf(app.ErrNotFound, "there is no token %.100q", c.Param("id")),
+			app.NewRemedy("lists the tokens", "token", "list"))
 	}
 
 	name := all[i].FullName()

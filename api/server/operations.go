@@ -199,7 +199,8 @@ func (s *server) listOperations(c *gin.Context) ([]app.Operation, error) {
 func (s *server) findOperation(c *gin.Context) (app.Operation, error) {
 	o, ok := s.cfg.Operations.Get(c.Param("id"))
 	if !ok || !o.IsVisibleTo(callerOf(c)) {
-		return app.Operation{}, api.Errorf(app.ErrNotFound, "there is no operation %.100q: 'ltc operations' lists the last ones", c.Param("id"))
+		return app.Operation{}, app.WithRemedies(api.Errorf(app.ErrNotFound, "there is no operation %.100q", c.Param("id")),
+			app.NewRemedy("lists the last ones", "operations"))
 	}
 	return o.For(callerOf(c)), nil
 }

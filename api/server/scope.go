@@ -175,7 +175,8 @@ func (s *server) checkVolumeGroup(who app.Principal, id string) error {
 func (s *server) findDeploy(c *gin.Context) (app.Deploy, error) {
 	d, ok := s.cfg.Deploys.Deploy(c.Param("id"))
 	if !ok || !callerOf(c).HasProject(d.Project) {
-		return app.Deploy{}, api.Errorf(app.ErrNotFound, "there is no release %.100q: 'ltc releases' lists the last ones", c.Param("id"))
+		return app.Deploy{}, app.WithRemedies(api.Errorf(app.ErrNotFound, "there is no release %.100q", c.Param("id")),
+			app.NewRemedy("lists the last ones", "releases"))
 	}
 	return d, nil
 }

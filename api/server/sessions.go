@@ -252,7 +252,8 @@ func (s *server) removeSSHKey(c *gin.Context) error {
 
 	switch len(keys) {
 	case 0:
-		return api.Errorf(app.ErrNotFound, "there is no key %.100q: 'ltc ssh-key list' lists the keys", name)
+		return app.WithRemedies(api.Errorf(app.ErrNotFound, "there is no key %.100q", name),
+			app.NewRemedy("lists the keys", "ssh-key", "list"))
 	case 1:
 		return s.cfg.SSHKeys.RemoveSSHKey(keys[0].Name, keys[0].User)
 	default:

@@ -136,7 +136,8 @@ func CheckEntry(who app.Principal, p, parent app.Project) error {
 	case p.Fork.IsRemoved():
 		return CheckReserved(p)
 	case !p.Fork.IsOpen():
-		return app.Conflict("the fork %s isn't ready: 'ltc fork show %[1]s' says why", p.Name)
+		return app.WithRemedies(app.Conflict("the fork %s isn't ready", p.Name),
+			app.NewRemedy("says why", "fork", "show", p.Name))
 	}
 	return CheckAccess(who, parent, p.Fork.Data)
 }

@@ -61,7 +61,8 @@ func ChooseBackup(parent, what, name string, all []app.VolumeBackup) (chosen app
 	isLatest := name == app.LatestBackup
 	named := slices.IndexFunc(own, func(b app.VolumeBackup) bool { return b.Name == name })
 	if len(own) == 0 || (named < 0 && !isLatest) {
-		return chosen, app.Invalid("%s has no backup %.200q: 'ltc volume backups --project %[1]s' lists them", parent, name)
+		return chosen, app.WithRemedies(app.Invalid("%s has no backup %.200q", parent, name),
+			app.NewRemedy("lists them", "volume", "backups", "--project", parent))
 	}
 
 	var damaged app.VolumeBackup

@@ -105,10 +105,11 @@ func otherBuildFlags(st *cmdutil.Streams, cmd *cobra.Command) (check func() erro
 	}
 
 	return func() error {
-		for _, name := range []string{"builder", "memory", "provenance", "sbom", "ssh", "check", "print"} {
+		harmless := []string{"builder", "memory", "provenance", "sbom"}
+		for _, name := range slices.Concat(harmless, []string{"ssh", "check", "print"}) {
 			switch f := fl.Lookup(name); {
 			case !f.Changed || f.Value.String() == "false":
-			case strings.HasPrefix(f.Usage, "no effect"):
+			case slices.Contains(harmless, name):
 				st.Warn("--%s has %s", name, strings.ReplaceAll(f.Usage, "`", ""))
 			default:
 				return errors.New("--" + name + " is " + strings.ReplaceAll(f.Usage, "`", ""))

@@ -3,6 +3,7 @@ package cmdutil
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -85,12 +86,15 @@ func ExitCode(err error) int {
 	return ExitFailed
 }
 
-// HintFor returns advice on err for users of the program called name, or "".
+// HintFor returns advice on err, besides its remedies, for users of the program called name, or "".
 func HintFor(err error, name string) string {
 	start := startHint(err)
+	_, remedies := app.SplitRemedies(err)
 	switch f := failureOf(err); {
 	case f != nil && f.Hint != "":
 		return f.Hint
+	case len(remedies) > 0:
+		return ""
 	case errors.Is(err, ErrNoTarget):
 		return "set the brain to connect to: " + name + " login URL"
 	case errors.Is(err, api.ErrUntrusted):
@@ -105,13 +109,11 @@ func HintFor(err error, name string) string {
 		return start
 	case errors.Is(err, app.ErrUnavailable), errors.Is(err, context.DeadlineExceeded):
 		return "'" + name + " target' shows the current target"
-	case errors.Is(err, app.ErrNotFound) && strings.Contains(err.Error(), "'ltc catalog "): // it isn't about an app, and has advice
-		return ""
 	case errors.Is(err, app.ErrNotFound):
 		return "'" + name + " list' lists the apps"
-	case errors.Is(err, app.ErrExists) && !strings.Contains(err.Error(), "'ltc "): // others say what to do
+	case errors.Is(err, app.ErrExists):
 		return "change it with '" + name + " update APP', or delete it first with '" + name + " remove APP'"
-	case errors.Is(err, app.ErrConflict) && strings.Contains(err.Error(), app.ErrConflict.Error()): // others say what to do
+	case errors.Is(err, app.ErrChanged): // other conflicts say what to do
 		return "it was changed in the meantime: check its status and try again"
 	}
 
@@ -132,7 +134,7 @@ func startHint(err error) string {
 	return "Lattice isn't running on this machine. To start it, run: " + t.StartCommand
 }
 
-// PrintError prints err with any details and hint.
+// PrintError prints err with any details, remedies and hint.
 func (st *Streams) PrintError(err error) {
 	if f, ok := errors.AsType[*apply.Failure](err); ok {
 		for _, cause := range f.Causes {
@@ -140,8 +142,9 @@ func (st *Streams) PrintError(err error) {
 		}
 	}
 
+	problem, remedies := app.SplitRemedies(err)
 	mark := st.Err.Paint(Red, "error:")
-	for line := range strings.SplitSeq(err.Error(), "\n") {
+	for line := range strings.SplitSeq(problem, "\n") {
 		fmt.Fprintf(st.Err, "%s %s\n", mark, st.Err.Sanitize(line))
 		mark = "      "
 	}
@@ -151,7 +154,22 @@ func (st *Streams) PrintError(err error) {
 			fmt.Fprintf(st.Err, "  %s\n", st.Err.Sanitize(l))
 		}
 	}
+	for _, r := range remedies {
+		st.printHint(st.Err.Sanitize(r.Advice(st.Program)))
+	}
 	st.printHint(HintFor(err, st.Program))
+}
+
+// PrintErrorOf prints the error with which cmd has ended. With --output json, an error that has remedies is followed by a line with its
+// form in the API.
+func (st *Streams) PrintErrorOf(cmd *cobra.Command, err error) {
+	st.PrintError(err)
+
+	output := cmd.Flags().Lookup("output")
+	wantsJSON := output != nil && output.Value.String() == string(AsJSON)
+	if body := api.NewErrorBody(err); wantsJSON && len(body.Error.Remedies) > 0 {
+		_ = json.NewEncoder(st.Err).Encode(body) // there is nowhere to report a failure
+	}
 }
 
 func (st *Streams) printHint(hint string) {

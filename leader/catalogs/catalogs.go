@@ -134,7 +134,8 @@ func (s *Set) store(r record, replace bool) (app.Catalog, error) {
 func (s *Set) checkName(name string, mustExist bool) error {
 	switch _, exists := s.records.Get(name); {
 	case mustExist && !exists:
-		return api.Errorf(app.ErrNotFound, "there is no catalogue %.100q: 'ltc catalog list' shows their names", name)
+		return app.WithRemedies(api.Errorf(app.ErrNotFound, "there is no catalogue %.100q", name),
+			app.NewRemedy("shows their names", "catalog", "list"))
 	case mustExist:
 		return nil
 	case exists:

@@ -59,9 +59,11 @@ func (s *Set) find(wanted string) (t app.Template, source template.Source, err e
 	slices.Sort(matches)
 	switch {
 	case len(records) == 0:
-		err = api.Errorf(app.ErrNotFound, "the cluster has no catalogue: an admin can add one with 'ltc catalog add NAME URL'")
+		err = app.WithRemedies(api.Errorf(app.ErrNotFound, "the cluster has no catalogue"),
+			app.NewRemedy("says how an admin can add one", "catalog", "add", "--help"))
 	case len(matches) == 0:
-		err = api.Errorf(app.ErrNotFound, "there is no template %.100q: 'ltc catalog search' lists them", wanted)
+		err = app.WithRemedies(api.Errorf(app.ErrNotFound, "there is no template %.100q", wanted),
+			app.NewRemedy("lists them", "catalog", "search"))
 	case len(matches) > 1:
 		err = app.Conflict("several catalogues have the template %s: use %s", wanted, strings.Join(matches, " or "))
 	}

@@ -308,8 +308,9 @@ func (m *Manager) CheckUpdate(ctx context.Context, now, next app.App) error {
 
 	major, err := m.majorOf(ctx, s.template, next)
 	if was := s.Versions[0].Major; err == nil && major != was {
-		return app.Invalid("%s isn't the major version that wrote the data of %s (%s): "+
-			"'ltc service upgrade %[2]s %[1]s' converts the data, and keeps the original", next.Image, now.Name, cmp.Or(was, "unknown"))
+		return app.WithRemedies(
+			app.Invalid("%s isn't the major version that wrote the data of %s (%s)", next.Image, now.Name, cmp.Or(was, "unknown")),
+			app.NewRemedy("converts the data, and keeps the original", "service", "upgrade", now.Name, next.Image))
 	}
 	return err
 }
@@ -385,5 +386,6 @@ func (m *Manager) isBusy(name string) bool {
 }
 
 func errBusy(name string) error {
-	return app.Conflict("the database %s is being changed: try again when 'ltc service show %[1]s' says that it's ready", name)
+	return app.WithRemedies(app.Conflict("the database %s is being changed, and has to be ready first", name),
+		app.NewRemedy("says when it is", "service", "show", name))
 }

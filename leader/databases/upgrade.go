@@ -43,7 +43,11 @@ func (m *Manager) Upgrade(ctx context.Context, name, image string, check server.
 			return errBusy(name)
 		}
 		if state := s.status.ServerState(); state != "ready" {
-			return app.Conflict("%s is %s, and has to be running for an upgrade: see 'ltc status %[1]s'", name, state)
+			remedy := app.NewRemedy("says why", "explain", name)
+			if s.status.App.Stopped {
+				remedy = app.NewRemedy("starts it", "start", name)
+			}
+			return app.WithRemedies(app.Conflict("%s is %s, and has to be running for an upgrade", name, state), remedy)
 		}
 
 		next := s.status.App
@@ -59,7 +63,8 @@ func (m *Manager) Upgrade(ctx context.Context, name, image string, check server.
 			return app.Invalid("%s doesn't say which version of %s it has: use an image that is based on the official one", next.Image, s.Template)
 		}
 		if next.Image == s.status.App.Image && major == s.Versions[0].Major {
-			return app.Invalid("%s already runs %s: 'ltc update %[1]s --pull' gets its newest minor version", name, next.Image)
+			return app.WithRemedies(app.Invalid("%s already runs %s", name, next.Image),
+				app.NewRemedy("gets its newest minor version", "update", name, "--pull"))
 		}
 
 		failure := m.transfer(ctx, s, pinned(app.ServiceVersion{Major: major}, next), step)
@@ -73,7 +78,8 @@ func (m *Manager) Upgrade(ctx context.Context, name, image string, check server.
 		case failure != nil:
 			return app.Conflict("the upgrade failed, so %s runs %s on its unchanged data: %v", name, s.Versions[0].Image, failure)
 		case err != nil:
-			return app.Conflict("the data was converted, but %v: 'ltc service rollback %s' returns to the old version", err, name)
+			return app.WithRemedies(app.Conflict("the data was converted, but %v", err),
+				app.NewRemedy("returns to the old version", "service", "rollback", name))
 		}
 		return nil
 	})

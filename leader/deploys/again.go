@@ -107,7 +107,7 @@ func (r *Runner) sourceFor(d app.Deploy) (*app.ReleaseSource, error) {
 		return nil, nil
 	}
 
-	if r.isDeployingLocally(d.Project, d.Name) {
+	if r.localRelease(d.Project, d.Name) != "" {
 		return nil, app.Conflict("a local command is deploying %s: try again when 'ltc releases --project %s' shows that it has ended",
 			d.Name, d.Project)
 	}
@@ -119,9 +119,14 @@ func (r *Runner) sourceFor(d app.Deploy) (*app.ReleaseSource, error) {
 	return c.source, err
 }
 
-// isDeployingLocally reports whether a local command has deployed a set, and its rollouts have yet to end.
-func (r *Runner) isDeployingLocally(project, set string) bool {
-	return slices.ContainsFunc(r.recordsOf(project), func(rec record) bool { return rec.Name == set && rec.Trigger.IsLocal() && !rec.Ended() })
+// localRelease returns the ID of a release of a set that a local command has deployed, and whose rollouts have yet to end, or "".
+func (r *Runner) localRelease(project, set string) string {
+	for _, rec := range r.recordsOf(project) {
+		if rec.Name == set && rec.Trigger.IsLocal() && !rec.Ended() {
+			return rec.ID
+		}
+	}
+	return ""
 }
 
 // callerFor is caller for a deploy that may have a stored source.

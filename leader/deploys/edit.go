@@ -198,8 +198,8 @@ func (r *Runner) checkEdit(req Request) error {
 	if req.beforeEdit == nil {
 		return nil
 	}
-	if r.isDeployingLocally(req.Project, req.Name) {
-		return errBusy(req.Project)
+	if id := r.localRelease(req.Project, req.Name); id != "" {
+		return errBusy(req.Project, id)
 	}
 
 	current := r.current(req.Project, req.Name)

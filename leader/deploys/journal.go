@@ -228,7 +228,8 @@ func (r *Runner) editEntries(l *live, subjects []subject, edit func(e *entry, is
 }
 
 func errEnded(d app.Deploy) error {
-	return app.Conflict("release %d of %s has ended: 'ltc release show %s' says why", d.Number, d.Project, d.ID)
+	return app.WithRemedies(app.Conflict("release %d of %s has ended", d.Number, d.Project),
+		app.NewRemedy("says why", "release", "show", d.ID))
 }
 
 // track calls change, through the journal if the request belongs to a release.

@@ -147,7 +147,7 @@ func (r *Runner) goLive(l *live, prepare func(*live) error, run func(context.Con
 	case ctx.Err() != nil:
 		err = errStopping
 	case r.running[id] != nil:
-		err = errBusy(l.rec.Project)
+		err = errBusy(l.rec.Project, id)
 	case l.op.Context().Err() != nil: // from here on, a cancellation finds l
 		err = context.Cause(l.op.Context())
 	default:

@@ -45,7 +45,8 @@ func (r *Runner) StartProject(ctx context.Context, project string) (api.ProjectC
 // RemoveProject implements server.ProjectLifecycle.
 func (r *Runner) RemoveProject(ctx context.Context, project string, volumes []string) (api.ProjectContents, error) {
 	if r.project(project).Fork != nil {
-		return api.ProjectContents{}, app.Invalid("%s is a fork: 'ltc fork remove %[1]s' removes it with its data", project)
+		return api.ProjectContents{}, app.WithRemedies(app.Invalid("%s is a fork", project),
+			app.NewRemedy("removes it with its data", "fork", "remove", project))
 	}
 
 	return r.onProject(ctx, project, func(ctx context.Context, e *apply.Env, p inspect.ProjectContents) error {

@@ -23,12 +23,13 @@ func (r *Runner) Purge(project string) error {
 // purge is Purge for a caller that has the project's claim.
 func (r *Runner) purge(project string) error {
 	all := r.recordsOf(project)
-	if slices.ContainsFunc(all, func(rec record) bool { return !rec.Ended() }) {
-		return errBusy(project)
+	if i := slices.IndexFunc(all, func(rec record) bool { return !rec.Ended() }); i >= 0 {
+		return errBusy(project, all[i].ID)
 	}
 	isInProject := func(s app.Status) bool { return app.ProjectOf(s.App.Name) == project && s.App.Image != "" }
 	if slices.ContainsFunc(r.cfg.Apps.Statuses(), isInProject) {
-		return app.Conflict("the project %s still has apps, which 'ltc list --project %[1]s' shows: remove them first", project)
+		return app.WithRemedies(app.Conflict("the project %s still has apps, which have to be removed first", project),
+			app.NewRemedy("shows them", "list", "--project", project))
 	}
 
 	if !r.HasProject(project) {

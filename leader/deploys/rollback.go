@@ -109,7 +109,7 @@ func (r *Runner) planRollback(req app.ProjectRollback) (p rollback, err error) {
 			continue
 		}
 		if !rec.Ended() {
-			return p, errBusy(req.Project)
+			return p, errBusy(req.Project, rec.ID)
 		}
 		c, err := r.contentOf(rec.ID)
 		if err != nil {
@@ -405,7 +405,8 @@ func (r *Runner) awaitStart(ctx context.Context, name string) error {
 		case now.App == nil, now.App.DesiredInstances() == 0, now.Running, now.Done:
 			return nil
 		case now.Failing:
-			return fmt.Errorf("%s keeps failing: 'ltc logs %[1]s' shows its output", name)
+			return app.WithRemedies(fmt.Errorf("%s keeps failing", name),
+				app.NewRemedy("shows its output", "logs", name))
 		}
 
 		select {

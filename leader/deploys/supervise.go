@@ -137,7 +137,8 @@ func (r *Runner) Report(ctx context.Context, id string, report app.ReleaseReport
 
 	d, l, isLive := r.find(id)
 	if who := app.PrincipalFromContext(ctx); !d.Trigger.IsLocal() || d.UserID != who.ID || d.User != who.Name {
-		return app.Forbidden("only the command that began a release reports on it: 'ltc release cancel %s' ends it", id)
+		return app.WithRemedies(app.Forbidden("only the command that began a release reports on it"),
+			app.NewRemedy("ends it", "release", "cancel", id))
 	}
 
 	if isLive {
@@ -293,8 +294,12 @@ func (r *Runner) limitToImage(e *entry) {
 	e.Before.App.Revision = before.Revision
 }
 
-func errBusy(project string) error {
-	return app.Conflict("a release of %s is running: wait for it with 'ltc release show --project %[1]s', or cancel it", project)
+// errBusy returns the error for a request that the release with an ID is in the way of.
+func errBusy(project, id string) error {
+	err := app.WithCause(app.Conflict("a release of %s is running, and has to end first", project), app.ErrOperationUnderWay)
+	return app.WithRemedies(err,
+		app.NewRemedy("follows it", "operation", "show", id),
+		app.NewRemedy("cancels it", "operation", "cancel", id))
 }
 
 // revoke makes a failure of a release whose app keeps crashing, undoes it, and waits for the former versions. The error is

@@ -175,7 +175,8 @@ func (m *Manager) makeWay(ctx context.Context, parent, name string) error {
 			return app.Conflict("an earlier fork called %s is still being removed: choose another name, or see 'ltc fork show %[1]s'", name)
 		}
 	default:
-		return fmt.Errorf("the fork %s %w: 'ltc fork refresh %[1]s' gives it new data", name, app.ErrExists)
+		return app.WithRemedies(fmt.Errorf("the fork %s %w", name, app.ErrExists),
+			app.NewRemedy("gives it new data", "fork", "refresh", name))
 	}
 
 	f := m.cfg.Scheduler.Project(name).Fork

@@ -170,7 +170,8 @@ func (m *Manager) Await(ctx context.Context, name string, progress func(string))
 func (m *Manager) project(name string) (app.Project, error) {
 	p := m.cfg.Scheduler.Project(name)
 	if p.Fork == nil || p.Fork.IsRemoved() {
-		return p, fmt.Errorf("fork %.100q %w: 'ltc fork list' shows the forks", name, app.ErrNotFound)
+		return p, app.WithRemedies(fmt.Errorf("fork %.100q %w", name, app.ErrNotFound),
+			app.NewRemedy("shows the forks", "fork", "list"))
 	}
 	return p, nil
 }

@@ -2,6 +2,7 @@ package forks
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -58,7 +59,8 @@ func (m *Manager) operate(
 			failure = fmt.Errorf("%w: %w", context.Cause(ctx), failure)
 		}
 		if failure != nil {
-			return fmt.Errorf("the fork has a problem: 'ltc fork show %s' says which", o.project.Name)
+			return app.WithRemedies(errors.New("the fork has a problem"),
+				app.NewRemedy("says which", "fork", "show", o.project.Name))
 		}
 		return nil
 	})

@@ -87,7 +87,8 @@ func (m *Manager) checkRefresh(name string, seen *app.Fork) error {
 	case !seen.IsSettled() || isDeploying || m.cfg.Scheduler.Project(name).Fork != seen:
 		return app.Conflict("the fork %s is being changed: try again when that has ended", name)
 	case !rec.Complete:
-		return app.Conflict("the fork %s was never created: try again with 'ltc fork add %s %[1]s'", name, seen.Parent)
+		return app.WithRemedies(app.Conflict("the fork %s was never created", name),
+			app.NewRemedy("tries again", "fork", "add", seen.Parent, name))
 	}
 	return nil
 }

@@ -170,16 +170,16 @@ func (k *Keeper) notAnImage(v app.StoredVolume) error {
 		}
 	}
 
-	return app.Invalid("volume %s is a plain directory, which has no snapshots: 'ltc volume set %s --snapshots on' converts it, "+
-		"with a short pause", v.VolumeKey, v.VolumeKey)
+	return app.WithRemedies(app.Invalid("volume %s is a plain directory, which has no snapshots", v.VolumeKey),
+		app.NewRemedy("converts it, with a short pause", "volume", "set", v.VolumeKey.String(), "--snapshots", "on"))
 }
 
 // checkLimit returns an error if one of the volumes can't have another snapshot of a kind.
 func (k *Keeper) checkLimit(group []app.StoredVolume, kind app.SnapshotKind) error {
 	for _, v := range k.volumes.WithSnapshots() {
 		if its := ofKind(v.Snapshots, kind); len(its) >= app.MaxSnapshots && slices.Contains(idsOf(group), v.ID) {
-			return app.Invalid("volume %s has %d %s snapshots, which is the limit: 'ltc volume snapshots remove %s %s' deletes the oldest",
-				v.VolumeKey, len(its), kind, v.VolumeKey, its[0].Name)
+			return app.WithRemedies(app.Invalid("volume %s has %d %s snapshots, which is the limit", v.VolumeKey, len(its), kind),
+				app.NewRemedy("deletes the oldest", "volume", "snapshots", "remove", v.VolumeKey.String(), its[0].Name))
 		}
 	}
 	return nil
@@ -466,7 +466,8 @@ func (k *Keeper) emitEach(ctx context.Context, kind string, group []app.StoredVo
 }
 
 func notFound(v app.StoredVolume, name string) error {
-	return fmt.Errorf("snapshot %.80q of volume %s %w: 'ltc volume snapshots %s' lists them", name, v.VolumeKey, app.ErrNotFound, v.VolumeKey)
+	return app.WithRemedies(fmt.Errorf("snapshot %.80q of volume %s %w", name, v.VolumeKey, app.ErrNotFound),
+		app.NewRemedy("lists them", "volume", "snapshots", v.VolumeKey.String()))
 }
 
 func onCell(v app.StoredVolume, cell string) app.StoredVolume {

@@ -86,7 +86,8 @@ func (j *forkJob) listBackups(ctx context.Context) ([]app.VolumeBackup, error) {
 	all, err := j.List(ctx)
 	for _, r := range j.repos.Repositories() {
 		if r.Project == f.Parent && !r.MissingSince.IsZero() {
-			return nil, app.Conflict("the backups of %s are missing from their location: 'ltc doctor' says what to do", f.Parent)
+			return nil, app.WithRemedies(app.Conflict("the backups of %s are missing from their location", f.Parent),
+				app.NewRemedy("says what to do", "doctor"))
 		}
 	}
 
@@ -116,8 +117,8 @@ func (j *forkJob) useBackup(ctx context.Context, part *forkPart, all []app.Volum
 	case part.backup.Name == "" && (part.Static || part.Cell == ""):
 		return nil
 	case part.backup.Name == "":
-		return app.Invalid("the backup %.200q doesn't include %s: 'ltc volume backup --project %s' makes one of all its data",
-			f.Source.Backup, part.From, f.Parent)
+		return app.WithRemedies(app.Invalid("the backup %.200q doesn't include %s", f.Source.Backup, part.From),
+			app.NewRemedy("makes one of all its data", "volume", "backup", "--project", f.Parent))
 	}
 
 	part.Cell = ""

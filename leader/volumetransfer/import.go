@@ -32,7 +32,8 @@ func (b *Backups) Import(ctx context.Context, r api.VolumeImport, archive io.Rea
 
 	source := app.VolumeBackup{Volume: r.Volume, Cell: cellForImport(r.Volume, b.vc.sched.Cells(), existing)}
 	if source.Cell == "" {
-		return app.VolumeProgress{}, app.Conflict("no cell is available for the volume: 'ltc cell list' shows their states")
+		return app.VolumeProgress{}, app.WithRemedies(app.Conflict("no cell is available for the volume"),
+			app.NewRemedy("shows their states", "cell", "list"))
 	}
 
 	request := api.VolumeRestoreRequest{Cell: r.Cell}

@@ -162,7 +162,8 @@ func (t trustAPI) Changed() <-chan struct{} { return t.l.secrets.Changed() }
 // RevokeCell also starts a rotation of the gossip key, which the KeyRotator continues.
 func (t trustAPI) RevokeCell(cell string) (api.CellRevocation, error) {
 	if t.l.isBrain(cell) && !t.l.quorum.Single() {
-		return api.CellRevocation{}, app.Invalid("%s is a brain and can't be revoked: first run 'ltc brain remove %s'", cell, cell)
+		return api.CellRevocation{}, app.WithRemedies(app.Invalid("%s is a brain and can't be revoked", cell),
+			app.NewRemedy("makes that possible", "brain", "remove", cell))
 	}
 	if t.l.isBrain(cell) {
 		return api.CellRevocation{},

@@ -57,7 +57,8 @@ func (s *State) AddEpochs(c *app.StoreChange, all []NewEpoch) error {
 			return app.Conflict("volume %s was changed, moved or deleted in the meantime: try again", e.Volume.VolumeKey)
 		}
 		if image := s.ImageOf(v); image != nil && !image.Live { // the cell would have no live data to keep as a snapshot
-			return app.Conflict("cell %s hasn't opened volume %s yet: 'ltc volumes' says why", v.Cell, v.VolumeKey)
+			return app.WithRemedies(app.Conflict("cell %s hasn't opened volume %s yet", v.Cell, v.VolumeKey),
+				app.NewRemedy("says why", "volumes"))
 		}
 
 		if e.Replacement == "" {

@@ -63,8 +63,10 @@ func (vc *Controller) FailOver(ctx context.Context, id string, r app.VolumeFailo
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return f, app.Conflict("volume %s stays on cell %s: %s didn't confirm that all writes to it have stopped: "+
-				"'ltc doctor' may say why", v.VolumeKey, f.From, strings.Join(waitsFor, " and "))
+			return f, app.WithRemedies(
+				app.Conflict("volume %s stays on cell %s: %s didn't confirm that all writes to it have stopped",
+					v.VolumeKey, f.From, strings.Join(waitsFor, " and ")),
+				app.NewRemedy("may say why", "doctor"))
 		}
 	}
 }

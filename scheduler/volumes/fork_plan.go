@@ -77,7 +77,8 @@ func (s *State) locateVolume(p app.Project, item *ForkItem, cells map[string]pla
 		item.Settings.SizeMB = &mb
 	}
 	if v.Fence != 0 || s.volumeState(v, true) == app.VolumeLost {
-		item.Err = app.Conflict("volume %s is unavailable: 'ltc volumes' says why", v.VolumeKey)
+		item.Err = app.WithRemedies(app.Conflict("volume %s is unavailable", v.VolumeKey),
+			app.NewRemedy("says why", "volumes"))
 	}
 }
 
@@ -101,7 +102,8 @@ func (s *State) locateDirectory(item *ForkItem, cells map[string]placement.Volum
 		}
 	}
 	if item.Cell == "" {
-		item.Err = app.Conflict("no cell can read %s now: 'ltc explain %s' says why", item.From, a.Name)
+		item.Err = app.WithRemedies(app.Conflict("no cell can read %s now", item.From),
+			app.NewRemedy("says why", "explain", a.Name))
 	}
 }
 

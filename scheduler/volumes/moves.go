@@ -39,7 +39,8 @@ func (vc *Controller) BeginMove(id, cell string) (*Move, error) {
 		case task != "": // Hold refuses it too, but may have stopped the users of other volumes by then
 			err = fmt.Errorf("volume %s is in use by task %s: wait until it has ended, or cancel it", v.VolumeKey, task)
 		case v.Provisioned && !v.IsOnPrimary() && len(v.Copies) > 0:
-			err = fmt.Errorf("volume %s is missing on cell %s: 'ltc volume failover %[1]s' switches to a copy", v.VolumeKey, v.Cell)
+			err = app.WithRemedies(fmt.Errorf("volume %s is missing on cell %s", v.VolumeKey, v.Cell),
+				app.NewRemedy("switches to a copy", "volume", "failover", v.VolumeKey.String()))
 		case v.ImageOn(v.Cell) == nil && len(vc.state.strandedSnapshots(v.ID)) > 0:
 			err = vc.state.checkNothingStranded(v.StoredVolume)
 		case v.ImageOn(v.Cell) == nil:
@@ -57,9 +58,11 @@ func (vc *Controller) BeginMove(id, cell string) (*Move, error) {
 	case slices.ContainsFunc(g.Volumes, func(v placement.Volume) bool { return vc.state.moves[v.ID] != "" }):
 		err = errors.New("it's already being moved")
 	case from.State != app.CellAlive && len(vc.state.records[id].Copies) > 0:
-		err = fmt.Errorf("its cell %s doesn't answer: 'ltc volume failover %s' switches to a copy", from.ID, key)
+		err = app.WithRemedies(fmt.Errorf("its cell %s doesn't answer", from.ID),
+			app.NewRemedy("switches to a copy", "volume", "failover", key.String()))
 	case from.DiskFault.IsBroken() && len(vc.state.records[id].Copies) > 0:
-		err = fmt.Errorf("%s: 'ltc volume failover %s' switches to a copy", g.WriteProblem(), key)
+		err = app.WithRemedies(errors.New(g.WriteProblem()),
+			app.NewRemedy("switches to a copy", "volume", "failover", key.String()))
 	case from.DiskFault.IsBroken() && from.Report.Volumes == nil:
 		err = errors.New(from.DiskFault.Text(from.ID))
 	case from.State != app.CellAlive || from.Report.Volumes == nil:

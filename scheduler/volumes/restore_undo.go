@@ -34,7 +34,8 @@ func planUndoRestore(all []app.VolumeStatus, ids []string) (swaps []Swap, err er
 		v := all[i]
 		switch {
 		case v.Replaced == nil:
-			return nil, app.Invalid("volume %s wasn't replaced by a restore: 'ltc volumes' shows those that were", v.VolumeKey)
+			return nil, app.WithRemedies(app.Invalid("volume %s wasn't replaced by a restore", v.VolumeKey),
+				app.NewRemedy("shows those that were", "volumes"))
 		case len(v.Apps) > 0:
 			return nil, app.Conflict("volume %s is mounted by %s: remove it from there first", v.VolumeKey, v.Apps[0])
 		case v.IsLost():

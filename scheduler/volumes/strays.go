@@ -43,8 +43,8 @@ func (s *State) Adopt(step *Step, cell string, stray wire.Assignment) error {
 		own, known := s.records[id]
 		isElsewhere := known && (own.Cell != cell || own.Removing)
 		if !isLive(found) || isElsewhere || (exists && !s.mayBeOutdated(current)) {
-			return app.Conflict("it doesn't have the current data of volume %s: 'ltc cluster adopt --discard %s' stops it, and deletes no volume",
-				key, stray.App.Name)
+			return app.WithRemedies(app.Conflict("it doesn't have the current data of volume %s", key),
+				app.NewRemedy("stops it, and deletes no volume", "cluster", "adopt", "--discard", stray.App.Name))
 		}
 		if user := s.runningUser(current); user != "" {
 			return app.Conflict("%s runs on another volume %s: to continue with the stray's data, run 'ltc stop %[1]s' and adopt again", user, key)

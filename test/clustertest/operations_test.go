@@ -213,6 +213,9 @@ func (c *busyShop) testRollbackIsRefused() {
 	if !errors.Is(err, app.ErrConflict) || !strings.Contains(err.Error(), "ltc operation cancel") {
 		c.t.Errorf("got %v, want a conflict with advice", err)
 	}
+	if _, remedies := app.SplitRemedies(err); len(remedies) != 2 || !errors.Is(err, app.ErrOperationUnderWay) {
+		c.t.Errorf("%v lacks its cause, or has the remedies %v", err, remedies)
+	}
 	check(c.t, <-running)
 }
 

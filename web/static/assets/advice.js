@@ -4,7 +4,7 @@ import { useStore } from './store.js';
 import { Copyable } from './ui.js';
 import { remedyFor } from './remedies.js';
 import { isAdmin } from './session.js';
-import { shortDigests } from './format.js';
+import { shell, shortDigests } from './format.js';
 
 const QUOTED_COMMAND = /((?:run )?['`](?:ltc|lattice) [^'`]+['`])/;
 const ON_A_MACHINE = /^(on its machine|to open them, run there as root): (.*)$/;
@@ -33,7 +33,7 @@ function Remedy({ remedy, command, done, inline }) {
   if (!isAllowed(remedy))
     return html`<span><b>${remedy.label}</b> (ask an ${remedy.allowed === isAdmin ? 'admin' : 'editor'})</span>`;
   if (remedy.href) return html`<a class=${inline ? '' : 'button'} href=${remedy.href}>${remedy.label}</a>`;
-  return html`<button onClick=${() => remedy.open(command, done)}>${remedy.label}</button>`;
+  return html`<button type="button" onClick=${() => remedy.open(command, done)}>${remedy.label}</button>`;
 }
 
 // Prose is a sentence of advice, which may quote commands.
@@ -69,4 +69,19 @@ export function Advice({ command = '', text = '', context, done }) {
     <p>${effect} ${where && capitalized(where) + ':'}</p>
     <${Copyable} text=${line.replaceAll(', then ', '\n')} label="the command" />
   </div>`;
+}
+
+// ErrorText shows an error, which is a string or has a message, and a link or a button for each of its remedies.
+// Commands in the text never become buttons, because an app may have written it.
+export function ErrorText({ error }) {
+  const remedies = (error.remedies ?? []).map((r) => {
+    const command = 'ltc ' + r.command.map(shell).join(' ');
+    if (r.for_admins && !isAdmin())
+      return html`<div class="advice typed">
+        <p>Ask an admin to run:</p>
+        <${Copyable} text=${command} label="the command" />
+      </div>`;
+    return html`<${Advice} command=${command} text=${r.effect} />`;
+  });
+  return html`${error.problem ?? error.message ?? error}${remedies}`;
 }

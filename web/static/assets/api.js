@@ -19,18 +19,19 @@ export function socket(path) {
   return new WebSocket(`${scheme}://${location.host}/api/v1${path}`, ['lattice', token()]);
 }
 
+// Refused is a failed request. If it has remedies, problem is its message without them.
 export class Refused extends Error {
-  constructor(status, message) {
+  constructor(status, { message, problem, remedies }) {
     super(message);
-    this.status = status;
+    Object.assign(this, { status, problem, remedies });
   }
 }
 
 async function refusal(resp) {
   try {
-    return new Refused(resp.status, (await resp.json()).error.message);
+    return new Refused(resp.status, (await resp.json()).error);
   } catch {
-    return new Refused(resp.status, `The brain returned ${resp.status} ${resp.statusText}.`);
+    return new Refused(resp.status, { message: `The brain returned ${resp.status} ${resp.statusText}.` });
   }
 }
 
@@ -45,7 +46,7 @@ export async function call(method, path, body, signal) {
   try {
     resp = await send(method, path, body, signal);
   } catch {
-    throw new Refused(0, "Can't reach the brain. Is it running?");
+    throw new Refused(0, { message: "Can't reach the brain. Is it running?" });
   }
   if (!resp.ok) {
     const err = await refusal(resp);
@@ -74,7 +75,7 @@ export async function lines(path, signal, each, body) {
     const values = [];
     for (const p of parts) if (p) values.push(JSON.parse(p.replace(/^data: /, '')));
     const last = values.at(-1);
-    if (last && last.error && last.error.code) throw new Refused(0, last.error.message);
+    if (last && last.error && last.error.code) throw new Refused(0, last.error);
     if (values.length) each(values);
   }
 }

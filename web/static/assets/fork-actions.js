@@ -1,7 +1,7 @@
 // What users do with a fork of any kind.
 import { html, useState } from './lib.js';
 import { call, get } from './api.js';
-import { Checkbox, Choice, Copyable, Field, ask, go, toast } from './ui.js';
+import { Checkbox, Choice, Copyable, Field, ask, go, showError } from './ui.js';
 import { listFlags, words } from './data-forms.js';
 import { mayChange } from './session.js';
 import { moment, shell } from './format.js';
@@ -18,7 +18,7 @@ export function expiry({ expires_at, purpose }) {
 // ForkLogin shows the user name and password for a fork's addresses, on request.
 export function ForkLogin({ fork }) {
   const [details, setDetails] = useState();
-  const reveal = () => get(forkPath(fork.name)).then(setDetails, (err) => toast(err.message));
+  const reveal = () => get(forkPath(fork.name)).then(setDetails, showError);
   if (fork.public) return 'No password: it is public.';
   if (!mayChange()) return 'Ask an editor for the password.';
   if (!details) return html`<button class="quiet reveal" onClick=${reveal}>Show the password</button>`;

@@ -1,4 +1,5 @@
 // The brain gives advice as ltc commands. This table says which page or dialog does the same in the dashboard.
+// That includes the remedies of errors. A button sends an ordinary request with the user's own rights.
 // TestDashboardSaysWhy checks that it covers the commands of all alerts and problems.
 import { html } from './lib.js';
 import { app, call, complete, get } from './api.js';
@@ -85,6 +86,16 @@ const checkBackups = (scope) =>
     complete('/backup-checks', scope),
   );
 
+const cancelOperation = (id) =>
+  action(
+    'Cancel the operation',
+    'It stops, and undoes what it can. Operations then says what it has left.',
+    post(`/operations/${id}/cancel`),
+    { danger: true },
+  );
+
+const projectPage = (label, tab) => (project) => link(label, `/projects/${project}/${tab}`);
+
 const placeholders = {
   NAME: '([a-z0-9][a-z0-9.-]*)', // not the APP of an example
   MACHINE: '(\\w[\\w.-]*)',
@@ -122,6 +133,18 @@ const table = [
   ['task (?:show|cancel) NAME', (name) => link(`Task ${name}`, `/tasks/${name}`)],
   ['schedules(?: .*)?', () => link('Schedules', '/schedules')],
 
+  ['operations|operation show NAME', () => link('Operations', '/operations')],
+  ['operation cancel NAME', cancelOperation],
+
+  ['list', () => link('Apps', '/apps')],
+  ['list --project NAME', (project) => link(`Project ${project}`, `/projects/${project}`)],
+  ['project allow NAME .*', (project) => forAdmins(link('Permissions', `/projects/${project}/settings`))],
+  ['fork (?:show|refresh|remove) NAME', (name) => link(`Fork ${name}`, `/projects/${name}`)],
+  ['fork add NAME .*', projectPage('Forks', 'forks')],
+  ['service (?:show|rollback|upgrade) NAME(?: .*)?', (name) => projectPage('Databases', 'data')(projectOf(name))],
+  ['catalog (?:list|search|add --help)', () => link('Catalogue', '/catalog')],
+  ['token list|ssh-key list', () => link('Account', '/account')],
+
   ['release show NAME', (id, { project }) => project && link('Open the release', `/projects/${project}/deploys/${id}`)],
   [
     'repository sync NAME',
@@ -144,7 +167,8 @@ const table = [
   ],
 
   ['volume failover .*', () => linkToForm('Fail over', '/volumes')],
-  ['volumes', () => link('Volumes', '/volumes')],
+  ['volumes|volume (?:snapshots|set) .*', () => link('Volumes', '/volumes')],
+  ['volume backups --project NAME', backups],
   ['volume backups check --project NAME', (project) => checkBackups({ project })],
   ['volume backups check --cluster', () => forAdmins(checkBackups({ cluster: true }))],
   ['volume (?:backup|backups drill) --project NAME(?: .*)?', backups],
@@ -162,7 +186,7 @@ const table = [
   ],
 
   ['doctor', () => link('Doctor', '/doctor')],
-  ['cells', () => link('Cells', '/cells')],
+  ['cells|cell list', () => link('Cells', '/cells')],
   ['brains', () => link('Brains', '/cells')],
   ['cell token.*', () => forAdmins(link('Add a machine', '/add-machine'))],
   ['cell drain MACHINE', (id) => forAdmins(link(`Drain ${id}`, `/cells/${id}`))],
@@ -175,7 +199,7 @@ const table = [
   ['cluster feature enable .*', () => forAdmins(link('Features', '/images'))],
 ].map(([pattern, make]) => {
   const source = pattern.replace(/NAME|MACHINE/g, (word) => placeholders[word]);
-  return [new RegExp(`^(?:ltc|lattice) ${source}$`), make];
+  return [new RegExp(`^(?:ltc|lattice) (?:${source})$`), make];
 });
 
 // remedyFor returns the dashboard's way to do a command, or undefined if it has none. The result has a label, either an href or

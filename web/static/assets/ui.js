@@ -1,6 +1,7 @@
 // Shared components.
 import { html, useState, useEffect, useLayoutEffect, useRef } from './lib.js';
 import * as icons from './vendor/lucide.js';
+import { ErrorText } from './advice.js';
 
 // go navigates to another page of the dashboard without a reload.
 export function go(path, replace) {
@@ -158,8 +159,14 @@ export function Toasts() {
   </div>`;
 }
 
+// showError shows the error of a request that has no dialog or page to show it: as a notification, or in a dialog if it has remedies.
+export function showError(error) {
+  if (error.remedies) ask({ title: "That didn't work", error });
+  else toast(error.message);
+}
+
 // ask opens a dialog. o has title, body (html), command (the equivalent ltc command),
-// action (the button's label), danger, and run: async (form) → notification.
+// action (the button's label), danger, and run: async (form) → notification. Without run, it only shows o.error.
 let open = () => {};
 export function ask(o) {
   open(o);
@@ -173,7 +180,7 @@ export function Dialogs() {
 function Ask({ o, done }) {
   const ref = useRef(),
     [busy, setBusy] = useState(false),
-    [error, setError] = useState(''),
+    [error, setError] = useState(o.error),
     [form, setForm] = useState(o.form ?? {});
   useLayoutEffect(() => {
     const before = document.activeElement;
@@ -190,10 +197,11 @@ function Ask({ o, done }) {
       if (text) toast(text);
     } catch (err) {
       if (!ref.current?.open) toast(`${o.title}: ${err.message}`); // the user has closed the dialog meanwhile
-      setError(err.message);
+      setError(err);
       setBusy(false);
     }
   };
+  const closeOnLink = (e) => e.target.closest('a') && ref.current.close();
   const change = (k, v) => setForm((f) => ({ ...f, [k]: v }));
   const command = typeof o.command === 'function' ? o.command(form) : o.command;
   return html`<dialog ref=${ref} onClose=${done} aria-labelledby="ask-title">
@@ -208,13 +216,16 @@ function Ask({ o, done }) {
             <div class="cmd">${withWholeFlags(command)}</div>
           </div>`
         }
-        ${error && html`<div class="note bad lines" role="alert">${error}</div>`}
+        ${error && html`<div class="note bad lines" role="alert" onClick=${closeOnLink}><${ErrorText} error=${error} /></div>`}
       </div>
       <div class="acts">
-        <button type="button" onClick=${() => ref.current.close()}>${busy ? 'Close' : 'Cancel'}</button>
-        <button class="primary ${o.danger ? 'danger' : ''}" disabled=${busy}>
-          ${busy ? 'Please wait…' : o.action}
-        </button>
+        <button type="button" onClick=${() => ref.current.close()}>${busy || !o.run ? 'Close' : 'Cancel'}</button>
+        ${
+          o.run &&
+          html`<button class="primary ${o.danger ? 'danger' : ''}" disabled=${busy}>
+            ${busy ? 'Please wait…' : o.action}
+          </button>`
+        }
       </div>
     </form>
   </dialog>`;

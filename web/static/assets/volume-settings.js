@@ -1,7 +1,7 @@
 // The dialogs for the snapshot schedule, copies and failover of volumes.
 import { html } from './lib.js';
 import { call, get } from './api.js';
-import { Checkbox, Choice, Field, ask, toast } from './ui.js';
+import { Checkbox, Choice, Field, ask, showError } from './ui.js';
 import { Schedule, Warnings, askJob, runJob } from './data-forms.js';
 import { store } from './store.js';
 import { volumeNames, volumePath } from './volume-lists.js';
@@ -45,7 +45,7 @@ export async function changeProjectVolumeSettings(project, done, proposed) {
       "This also applies to future volumes. A volume's own settings, and those in its app's file, come first.";
     edit({ subject: project, argument: '--project ' + project, scope: { project }, current, proposed, note, done });
   } catch (err) {
-    toast(err.message);
+    showError(err);
   }
 }
 
@@ -150,7 +150,7 @@ function Settings({ f, s }) {
 // failOver says what would be lost if a copy took over from a volume's cell, and offers to do that.
 export async function failOver(v, done) {
   const path = volumePath(v) + '/failover';
-  const plan = await get(path).catch((err) => toast(err.message));
+  const plan = await get(path).catch(showError);
   if (!plan) return;
   askJob({
     title: `Fail over to ${plan.to}?`,

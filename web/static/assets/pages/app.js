@@ -1,7 +1,7 @@
 import { html } from '../lib.js';
 import { app, call } from '../api.js';
 import { store, useStore, instancesOf, projectOf, stateOf, upCount, hasTerminal } from '../store.js';
-import { AppState, Empty, Head, Link, Tabs, summary, toast, useTick } from '../ui.js';
+import { AppState, Empty, Head, Link, Tabs, showError, summary, toast, useTick } from '../ui.js';
 import { AppCharts } from '../history.js';
 import { AppExplanation } from '../explanation.js';
 import { Log } from '../log.js';
@@ -56,15 +56,11 @@ export function App({ name, tab = '' }) {
 }
 
 function Actions({ spec }) {
-  const start = () =>
-    act.start(spec).then(
-      () => toast(`${spec.name} is starting.`),
-      (e) => toast(e.message),
-    );
+  const start = () => act.start(spec).then(() => toast(`${spec.name} is starting.`), showError);
   const unpause = () =>
     call('POST', app(spec.name) + '/orders', { action: 'unpause' }).then(
       () => toast(`${spec.name} continues.`),
-      (e) => toast(e.message),
+      showError,
     );
   return html`${spec.orders?.pause > 0 && html`<button class="primary" onClick=${unpause}>Unpause</button>`}
     <button onClick=${() => act.scale(spec)}>Scale</button>
@@ -91,10 +87,7 @@ function Rollout({ spec }) {
   const r = spec.rollout;
   if (!r || r.state === 'DONE') return null;
   const promote = () =>
-    call('POST', app(spec.name) + '/promote').then(
-      () => toast('The canary is promoted.'),
-      (e) => toast(e.message),
-    );
+    call('POST', app(spec.name) + '/promote').then(() => toast('The canary is promoted.'), showError);
   const text =
     r.state === 'RUNNING'
       ? `Updating from revision ${r.from} to ${r.to}.`

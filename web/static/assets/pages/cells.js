@@ -1,6 +1,6 @@
 import { html } from '../lib.js';
 import { store, useStore, sortedCells, stateOf } from '../store.js';
-import { Empty, Head, Rows, toast } from '../ui.js';
+import { Empty, Head, Rows, showError, toast } from '../ui.js';
 import { Brains } from '../brains.js';
 import { CellState, ClusterTabs } from './cluster.js';
 import { Gauge } from '../gauges.js';
@@ -97,11 +97,7 @@ export function Cell({ id }) {
         isAdmin() &&
         (spec.draining
           ? html`<button
-              onClick=${() =>
-                undrain(id).then(
-                  () => toast(id + ' can run new instances again.'),
-                  (e) => toast(e.message),
-                )}
+              onClick=${() => undrain(id).then(() => toast(id + ' can run new instances again.'), showError)}
             >
               Undrain
             </button>`

@@ -3,7 +3,7 @@ import { html, useState } from '../lib.js';
 import { get } from '../api.js';
 import { projectOf, shortName } from '../store.js';
 import { usePolled } from '../watched.js';
-import { Copyable, Empty, Failure, Icon, Section, toast } from '../ui.js';
+import { Copyable, Empty, Failure, Icon, Section, showError } from '../ui.js';
 import { mayChange } from '../session.js';
 import { shortDigests } from '../format.js';
 import * as act from '../database-actions.js';
@@ -13,7 +13,7 @@ const severities = { ready: 'ok', failing: 'bad', stopped: '' };
 export function Databases({ project }) {
   const [{ value, error }, reload] = usePolled('/services', 3000);
   const list = value?.filter((s) => s.server && projectOf(s.name) === project);
-  const add = () => act.create(project, reload).catch((err) => toast(err.message));
+  const add = () => act.create(project, reload).catch(showError);
   const addButton = mayChange() && html`<button onClick=${add}><${Icon} name="Plus" />Add a database</button>`;
 
   return html`<${Section} title="Databases" actions=${list?.length > 0 && addButton}>
@@ -123,11 +123,7 @@ function Progress({ steps, running, error }) {
 
 function Connection({ service: { name, url_variable } }) {
   const [url, setURL] = useState('');
-  const reveal = () =>
-    get(act.servicePath(name)).then(
-      ({ credentials }) => setURL(credentials.uri),
-      (err) => toast(err.message),
-    );
+  const reveal = () => get(act.servicePath(name)).then(({ credentials }) => setURL(credentials.uri), showError);
   return html`<div class="connection stack fit tight">
     <h3>From an app in this project</h3>
     <div class="row">

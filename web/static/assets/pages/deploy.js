@@ -4,6 +4,7 @@ import { call, get } from '../api.js';
 import { usePolled } from '../watched.js';
 import { useLoaded } from '../loaded.js';
 import { Checkbox, Head, Icon, go } from '../ui.js';
+import { ErrorText } from '../advice.js';
 import { Plan } from '../plan.js';
 import { drafts } from '../drafts.js';
 import { Variables, valuesOf, verbatim } from '../variables.js';
@@ -157,7 +158,7 @@ function Form({ page }) {
   const attempt = (description, work) => async (event) => {
     event.preventDefault();
     setActivity(description);
-    await work().catch((err) => setState((state) => ({ form: state.form, error: err.message })));
+    await work().catch((err) => setState((state) => ({ form: state.form, error: err })));
     setActivity('');
   };
   const preview = attempt('Planning…', async () => {
@@ -173,7 +174,7 @@ function Form({ page }) {
 
   const isPlanned = plan && !plan.error;
   const isBlocked = activity !== '' || !source.isReady(input);
-  const problem = error || plan?.error || filesError;
+  const problem = error || (plan?.error && { message: plan.error, remedies: plan.remedies }) || filesError;
   return html`<${SourceChoice} form=${form} change=${change} hasRelease=${releases.length > 0} />
     <form class="form deploy" onSubmit=${preview}>
       <div class="stack fit">
@@ -190,7 +191,7 @@ function Form({ page }) {
         <h2>Plan</h2>
         <div class="stack tight fit" aria-live="polite">
           ${!plan && !problem && html`<span class="muted">Nothing changes until you have seen the plan and applied it.</span>`}
-          ${problem && html`<div class="note bad lines" role="alert">${problem}</div>`}
+          ${problem && html`<div class="note bad lines" role="alert"><${ErrorText} error=${problem} /></div>`}
           ${plan && html`<${Plan} plan=${plan} />`}
           ${isPlanned && html`<${Consequence} form=${form} stored=${stored} />`}
         </div>

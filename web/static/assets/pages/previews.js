@@ -2,7 +2,7 @@
 import { html } from '../lib.js';
 import { call, get } from '../api.js';
 import { usePolled } from '../watched.js';
-import { Checkbox, Commit, Empty, Failure, Field, Icon, Link, Section, Table, ask, go, toast } from '../ui.js';
+import { Checkbox, Commit, Empty, Failure, Field, Icon, Link, Section, Table, ask, go, showError } from '../ui.js';
 import { actionsColumn, askJob, words } from '../data-forms.js';
 import { FORK_POLL_MS, ForkLogin, expiry, forkPath, removeFork } from '../fork-actions.js';
 import { drafts } from '../drafts.js';
@@ -17,7 +17,7 @@ const previewsPath = (project) => `/projects/${project}/previews`;
 const enableCommand = (project, branches) => ['ltc preview enable', project, ...branches.map(shell)].join(' ');
 
 // sync makes the brain read the branches now, instead of at the repository's interval.
-const sync = (project) => call('POST', repositoryPath(project) + '/sync').catch((err) => toast(err.message));
+const sync = (project) => call('POST', repositoryPath(project) + '/sync').catch(showError);
 
 // Previews lists a project's previews. forks are all its forks, and settings its settings for previews.
 export function Previews({ project, forks, settings, loadSettings }) {

@@ -1,17 +1,14 @@
 // Stops, starts and removes a whole project.
 import { html } from '../lib.js';
 import { complete, get } from '../api.js';
-import { Checkbox, Field, Icon, Section, ask, go, toast } from '../ui.js';
+import { Checkbox, Field, Icon, Section, ask, go, showError, toast } from '../ui.js';
 import { count } from '../format.js';
 
 export function ProjectLifecycle({ project, apps, isFork }) {
   const canStop = apps.some((a) => !a.spec.stopped);
   const canStart = apps.some((a) => a.spec.stopped || a.n.stopped);
   const askToRemove = () =>
-    get(`/projects/${project}/contents`).then(
-      (contents) => remove(project, contents),
-      (err) => toast(err.message),
-    );
+    get(`/projects/${project}/contents`).then((contents) => remove(project, contents), showError);
 
   return html`<${Section} title="Stop or remove">
     <div class="card setting-rows">

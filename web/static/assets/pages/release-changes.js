@@ -2,7 +2,7 @@
 import { html, useState } from '../lib.js';
 import { call, get } from '../api.js';
 import { useLoaded } from '../loaded.js';
-import { Checkbox, Failure, Icon, Section, ask, toast } from '../ui.js';
+import { Checkbox, Failure, Icon, Section, ask, showError } from '../ui.js';
 import { FileChanges, Plan, changedFiles } from '../plan.js';
 
 // ReleaseChanges compares a successful release with another in the project's list, at first with its predecessor.
@@ -82,7 +82,7 @@ export function RollBack({ release, list, started, quiet }) {
     setBusy(true);
     const plan = (restore_data) => call('POST', '/deploys/rollback?dry_run=true', { ...request, restore_data });
     const withData = hasLaterSnapshot(release, list) && plan(true).catch((err) => ({ error: err.message }));
-    await Promise.all([plan(false), withData]).then(confirm, (err) => toast(err.message));
+    await Promise.all([plan(false), withData]).then(confirm, showError);
     setBusy(false);
   };
 

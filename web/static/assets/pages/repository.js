@@ -2,7 +2,7 @@
 import { html, useState } from '../lib.js';
 import { call, get } from '../api.js';
 import { usePolled } from '../watched.js';
-import { Commit, Copyable, Facts, Failure, Icon, Section, ask, toast } from '../ui.js';
+import { Commit, Copyable, Facts, Failure, Icon, Section, ask, showError } from '../ui.js';
 import { mayChange, session } from '../session.js';
 import { since } from '../format.js';
 import { pageOf } from './deploys.js';
@@ -76,7 +76,7 @@ const resetSettings = (r, done) =>
 function Repository({ r, load }) {
   const [webhook, setWebhook] = useState(),
     path = repositoryPath(r.project),
-    failed = (e) => toast(e.message);
+    failed = showError;
   const sync = () => call('POST', path + '/sync').then(load, failed),
     reveal = () => get(path + '/webhook').then(setWebhook, failed),
     commit = r.commit && html`<${Commit} hash=${r.commit} />`;

@@ -4,7 +4,7 @@ import { app, call, get } from '../api.js';
 import { usePolled } from '../watched.js';
 import { mayChange } from '../session.js';
 import { moment, shortDigests } from '../format.js';
-import { Failure, Section, toast } from '../ui.js';
+import { Failure, Section, showError, toast } from '../ui.js';
 import { DraftNotes, FieldGroups, useDraft } from '../app-form.js';
 import { changeVariables } from '../variables.js';
 
@@ -89,11 +89,7 @@ function Environment({ spec }) {
   const [values, setValues] = useState(null);
   useEffect(() => setValues(null), [spec.revision]); // revealed values may have changed
 
-  const reveal = () =>
-    get(app(spec.name)).then(
-      (status) => setValues(status.app.env ?? {}),
-      (err) => toast(err.message),
-    );
+  const reveal = () => get(app(spec.name)).then((status) => setValues(status.app.env ?? {}), showError);
   const actions = html`${
       spec.env &&
       html`<button class="quiet" onClick=${values ? () => setValues(null) : reveal}>
