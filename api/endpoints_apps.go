@@ -340,6 +340,19 @@ var (
 		Summary:  "Return a managed service to the version and the data from before its upgrade",
 		Returns:  "A stream of progress reports. The last line is the result, or an `ErrorBody`.",
 	})
+	ImportDatabase = declare[None, DatabaseImportResult]("secrets.importDatabase", "POST /apps/:name/import", Operation{
+		Role:     Editors,
+		Scope:    ByName,
+		Consumes: "application/gzip",
+		Produces: JSONLines,
+		Summary:  "Replace the data of a database with a gzipped dump. Losing the connection before the dump has arrived changes nothing.",
+		Returns:  "A stream, which begins while the dump is sent. The last line is the result, or an `ErrorBody`.",
+		Params: []Param{
+			param[string](InQuery, "database", "The database in the server. The default is the one that the app's variables name."),
+			param[int](InQuery, "index", "The instance's index. The default is any running instance."),
+			param[bool](InQuery, "undo", "Ignore the body, and return to the data that the last import has replaced."),
+		},
+	})
 	BindService = declare[BindingRequest, BindingResult]("secrets.bindService", "PUT /apps/:name/services/:service", Operation{
 		Role:    Editors,
 		Scope:   ByName,

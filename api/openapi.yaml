@@ -3722,6 +3722,54 @@ paths:
         "409": {$ref: '#/components/responses/Conflict'}
         "422": {$ref: '#/components/responses/UnprocessableEntity'}
         default: {$ref: '#/components/responses/Error'}
+  /apps/{name}/import:
+    post:
+      tags: [secrets]
+      operationId: importDatabase
+      summary: Replace the data of a database with a gzipped dump
+      description: |-
+        Losing the connection before the dump has arrived changes nothing.
+
+        For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+      parameters:
+        - name: name
+          in: path
+          required: true
+          description: '`NAME.PROJECT`, or `NAME` in the project `default`.'
+          schema: {type: string}
+        - name: database
+          in: query
+          description: The database in the server. The default is the one that the app's variables name.
+          schema: {type: string}
+        - name: index
+          in: query
+          description: The instance's index. The default is any running instance.
+          schema: {type: integer}
+        - name: undo
+          in: query
+          description: Ignore the body, and return to the data that the last import has replaced.
+          schema: {type: boolean}
+      requestBody:
+        required: true
+        content:
+          application/gzip:
+            schema: {type: string, format: binary}
+      responses:
+        "200":
+          description: A stream, which begins while the dump is sent. The last line is the result, or an `ErrorBody`.
+          content:
+            application/x-ndjson:
+              schema: {$ref: '#/components/schemas/DatabaseImportResult'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
   /apps/{name}/services/{service}:
     put:
       tags: [secrets]
@@ -8866,6 +8914,14 @@ components:
         pre_start:
           description: a hook runs on its volumes before the update.
           type: boolean
+    DatabaseImportResult:
+      description: A DatabaseImportResult is the last line in the response to an import.
+      type: object
+      required: [kept]
+      properties:
+        kept:
+          description: the name under which the server keeps the data that was replaced.
+          type: string
     Declared:
       description: Declared records what an app's source said at the last deploy. Wherever the app differs from the record, somebody has changed it by hand. The record is only used for comparisons, and its secrets are hidden like the app's. Copies of an app share the record, so it must not be modified.
       type: object

@@ -22,6 +22,18 @@ type ServiceProgress struct {
 	Result *app.ServiceServer `json:"result,omitempty"` // only in the last line
 }
 
+// A DatabaseImport has the query parameters of ImportDatabase.
+type DatabaseImport struct {
+	Database string
+	Index    int // or app.NoIndex
+	Undo     bool
+}
+
+// A DatabaseImportResult is the last line in the response to an import.
+type DatabaseImportResult struct {
+	Kept string `json:"kept"` // the name under which the server keeps the data that was replaced
+}
+
 // A BindingRequest binds an app to a service in its project.
 type BindingRequest struct {
 	Name string `json:"name,omitempty"` // as in app.ServiceBinding

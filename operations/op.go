@@ -209,6 +209,9 @@ func (o *Op) End(err error) error {
 	return err
 }
 
+// Interrupt ends the operation's context, because something that it needs is gone, such as its client.
+func (o *Op) Interrupt(cause error) { o.cancel(cause) }
+
 var errHandedOver = fmt.Errorf("the leader is stopping, and the next one will finish or undo the operation (%w)", app.ErrUnavailable)
 
 // A cancellation is the cause with which a user ends an operation's context. It matches context.Canceled and app.ErrConflict.

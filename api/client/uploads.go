@@ -4,6 +4,7 @@ import (
 	"compress/gzip"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"strconv"
 	"strings"
@@ -33,6 +34,49 @@ func (c *Client) ImportVolume(ctx context.Context, r api.VolumeImport, write fun
 	name, own, _ := strings.Cut(r.Volume.String(), "/")
 	e := api.ImportVolume.At(name).With("volume", own).With("cell", r.Cell).With("replace", r.Replace)
 	return upload(ctx, c, e, write)
+}
+
+// ImportDatabase replaces the data in an app with a dump, which is nil for r.Undo, and returns the name under which the server keeps the
+// old data. A read from dump may outlast the call.
+func (c *Client) ImportDatabase(ctx context.Context, name string, r api.DatabaseImport, dump io.Reader) (kept string, err error) {
+	e := api.ImportDatabase.At(name).With("database", r.Database).With("undo", r.Undo)
+	if r.Index != app.NoIndex {
+		e = e.With("index", strconv.Itoa(r.Index))
+	}
+
+	body, w := io.Pipe()
+	defer body.Close()
+	unreadable := make(chan error, 1)
+	go func() {
+		err := writeCompressed(w, func(w io.Writer) error { return copyDump(ctx, w, dump) })
+		if ctx.Err() != nil { // the body stays open, so that the brain can say what the cancellation has left
+			return
+		}
+		if err != nil && !errors.Is(err, io.ErrClosedPipe) {
+			unreadable <- err
+		}
+		w.CloseWithError(err)
+	}()
+
+	withBody := api.Endpoint[io.Reader, api.DatabaseImportResult]{Target: e.Target}
+	result, err := await(ctx, c, withBody, io.Reader(body))
+	select {
+	case failure := <-unreadable:
+		return "", fmt.Errorf("the import failed, so %s is unchanged: read the dump: %w", name, failure)
+	default:
+		return result.Kept, err
+	}
+}
+
+// copyDump copies a dump, which may be nil. It fails if ctx has ended, because Ctrl-C also ends the program that writes the dump.
+func copyDump(ctx context.Context, w io.Writer, dump io.Reader) error {
+	if dump == nil {
+		return nil
+	}
+	if _, err := io.Copy(w, dump); err != nil {
+		return err
+	}
+	return ctx.Err()
 }
 
 // upload sends what write makes as a gzipped body. If write fails, the body is cut off, so that the brain keeps nothing, and the error

@@ -22,6 +22,8 @@ type job[T any] func(ctx context.Context, progress func(T)) (T, error)
 type work[T any] struct {
 	operations.Spec
 	run job[T]
+
+	cleanUp func() // if not nil, it is called after the last line of the response
 }
 
 // longRunning is inOut for a handler that only checks the request, and returns the work to do. That runs as an operation, and the
@@ -32,6 +34,10 @@ func longRunning[In, Out any](e api.Endpoint[In, Out], prepare func(*gin.Context
 		if err != nil {
 			s.respondError(c, err)
 			return
+		}
+
+		if w.cleanUp != nil {
+			defer w.cleanUp()
 		}
 
 		for _, project := range w.Projects {

@@ -157,6 +157,7 @@ func (s *server) routes() []route {
 		inOut(api.CreateService, s.createService),
 		longRunning(api.UpgradeService, s.upgradeService),
 		longRunning(api.RollBackService, s.rollBackService),
+		longRunning(api.ImportDatabase, s.importDatabase),
 		inOut(api.BindService, s.bindService),
 		outOnly(api.UnbindService, s.unbindService),
 

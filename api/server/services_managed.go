@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 
 	"github.com/gin-gonic/gin"
@@ -40,6 +41,10 @@ type Services interface {
 
 	// RollBack returns to the image and the volume that were last replaced, and keeps the current ones.
 	RollBack(ctx context.Context, name string, step func(string)) error
+
+	// Import replaces the data in any app with a known engine, and returns the name under which the server keeps the old data. ctx has
+	// an operation that claims late. An error says what has become of the data. A read from dump may outlast the call.
+	Import(ctx context.Context, name string, r api.DatabaseImport, dump io.Reader) (kept string, err error)
 }
 
 func (s *server) listServiceTemplates(*gin.Context) ([]app.ServiceTemplate, error) {

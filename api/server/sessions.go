@@ -46,18 +46,28 @@ type ExecSessions interface {
 const sessionRequestTimeout = 15 * time.Second
 
 func (s *server) execApp(c *gin.Context) {
-	index := app.NoIndex
-	if text, ok := c.GetQuery("index"); ok {
-		n, err := strconv.ParseUint(text, 10, 31)
-		if err != nil {
-			s.respondError(c, app.Invalid("invalid query parameter index=%.40q: use 0 or a higher number", text))
-			return
-		}
-		index = int(n)
+	index, err := indexQuery(c)
+	if err != nil {
+		s.respondError(c, err)
+		return
 	}
 
 	place, err := s.cfg.ExecSessions.FindInstance(c.Param("name"), index)
 	s.serveSession(c, place, err)
+}
+
+// indexQuery returns the index of an instance from the query, or app.NoIndex.
+func indexQuery(c *gin.Context) (int, error) {
+	text, ok := c.GetQuery("index")
+	if !ok {
+		return app.NoIndex, nil
+	}
+
+	n, err := strconv.ParseUint(text, 10, 31)
+	if err != nil {
+		return 0, app.Invalid("invalid query parameter index=%.40q: use 0 or a higher number", text)
+	}
+	return int(n), nil
 }
 
 func (s *server) execTask(c *gin.Context) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lattice/api"
 	"lattice/app"
 	"lattice/app/human"
 	"lattice/apply/database"
@@ -176,29 +177,20 @@ To run SQL on the existing data instead, pipe it to 'service shell'.`,
 	undo := cmd.Flags().Bool("undo", false, "return to the data that the last import has replaced")
 	databaseFlag(cmd)
 	return onDatabase(st, cmd, func(ctx context.Context, db databaseTarget, args []string) error {
-		volumes, err := db.brain.Volumes(ctx)
-		if err != nil {
-			return err
-		}
-		db.FindLimit(volumes, db.index)
-
+		r := api.DatabaseImport{Database: db.Database, Index: db.index, Undo: *undo}
 		var kept string
+		var err error
 		switch {
 		case *undo && len(args) > 0, !*undo && len(args) == 0 && readsTerminal(st):
 			return cmdutil.UsageError(cmd, "service import needs either a FILE or --undo")
 		case *undo:
 			st.Info("Returning to the earlier data of %s…", db.name)
-			kept, err = db.UndoImport(ctx)
+			kept, err = db.brain.ImportDatabase(ctx, db.name, r, nil)
 		default:
-			kept, err = importDump(ctx, st, db, cmp.Or(strings.Join(args, ""), "-"))
+			kept, err = importDump(ctx, st, db, r, cmp.Or(strings.Join(args, ""), "-"))
 		}
-
-		switch {
-		case err != nil && (errors.Is(err, database.ErrInterrupted) || ctx.Err() != nil):
-			return cmdutil.Fail(cmdutil.ExitCommand,
-				fmt.Errorf("the import was interrupted, so %s has either all of the old data or all of the dump: %w", db.name, err))
-		case err != nil:
-			return cmdutil.Fail(cmdutil.ExitCommand, fmt.Errorf("the import failed, so %s is unchanged: %w", db.name, err))
+		if err != nil {
+			return cmdutil.Fail(cmdutil.ExitCommand, err)
 		}
 
 		selection := db.name
@@ -212,24 +204,25 @@ To run SQL on the existing data instead, pipe it to 'service shell'.`,
 	})
 }
 
-func importDump(ctx context.Context, st *cmdutil.Streams, db databaseTarget, file string) (kept string, err error) {
+func importDump(ctx context.Context, st *cmdutil.Streams, db databaseTarget, r api.DatabaseImport, file string) (kept string, err error) {
+	unreadable := func(err error) error { return fmt.Errorf("the import failed, so %s is unchanged: %w", db.name, err) }
 	dump := st.In
 	if file != "-" {
 		f, err := os.Open(file)
 		if err != nil {
-			return "", err
+			return "", unreadable(err)
 		}
 		defer f.Close()
 		dump = f
 	}
 	if dump, err = cmdutil.Decompressed(dump); err != nil {
-		return "", err
+		return "", unreadable(err)
 	}
 
 	st.Info("Loading the dump beside the current data of %s…", db.name)
 	meter := st.Meter("sent")
 	defer meter.Clear()
-	return db.Import(ctx, io.TeeReader(dump, meter))
+	return db.brain.ImportDatabase(ctx, db.name, r, io.TeeReader(dump, meter))
 }
 
 func newServicePrune(st *cmdutil.Streams) *cobra.Command {

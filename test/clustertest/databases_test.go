@@ -50,6 +50,10 @@ func addDatabasePrograms(t *testing.T, cluster *clustertest.Cluster) *databaseCl
 	})
 	c.Program("/bin/sh", func(*clustertest.Process) int { return exitCode[c.unready.Load()] })
 	c.Program("sh", func(p *clustertest.Process) int {
+		if slices.Contains(p.Args, "undo") {
+			return 0
+		}
+
 		from, to := rowsIn(p, dataDir), rowsIn(p, app.UpgradeDir)
 		isLoad := slices.Contains(p.Args, "load_from")
 		if isLoad {

@@ -58,6 +58,7 @@ var validBodies = map[string]string{
 	"POST /apps/:name/stop":                          ``,
 	"POST /apps/:name/start":                         ``,
 	"POST /apps/:name/orders":                        `{"action": "stop"}`,
+	"POST /apps/:name/import":                        ``,
 	"POST /apps/:name/promote":                       ``,
 	"PUT /apps/:name/services/:service":              `{}`,
 	"DELETE /apps/:name/services/:service":           ``,

@@ -403,6 +403,7 @@ func (a *apiTour) useDatabases() {
 	c.waitReady("pg")
 	a.do(`PUT /apps/later/services/pg {}`)
 	a.do(`DELETE /apps/later/services/pg`)
+	a.do(`POST /apps/pg/import?undo=true `+gzipped(a.t, "dump", "rows"), "Content-Type", "application/gzip")
 	a.do(`POST /services/pg/upgrade {"image": "18"}`)
 	a.do(`POST /services/pg/rollback`)
 	a.do(`DELETE /services/pg?data=true`)

@@ -152,6 +152,7 @@ admin editor shop-editor:
 	POST /services/:name
 	POST /services/:name/upgrade
 	POST /services/:name/rollback
+	POST /apps/:name/import
 	PUT /apps/:name/services/:service
 	DELETE /apps/:name/services/:service
 	GET /variables/:project

@@ -145,6 +145,9 @@ func (p *Process) Work(d time.Duration) bool {
 	return p.Sleep(d) && p.whenThawed(func() { p.container.cpu += d })
 }
 
+// Read reads the standard input of a command.
+func (p *Process) Read(b []byte) (int, error) { return p.stdin.Read(b) }
+
 // Println prints a line to stdout.
 func (p *Process) Println(a ...any) {
 	if p.AwaitThaw() {
