@@ -9276,6 +9276,9 @@ components:
         user_id:
           description: empty before users had IDs.
           type: string
+        by_hand:
+          description: '`by_hand` is true for an edit, and for a rollback to one. Such a release has no source, and only the app that `name` names.'
+          type: boolean
         repository:
           description: a URL without credentials, or the name that was pushed to.
           type: string
@@ -9429,8 +9432,9 @@ components:
         - `update`: an automatic update.
         - `variables`: a VariablesChange.
         - `fork`: the release that a fork has from its parent.
+        - `edit`: a change of a single app, as by ltc create, ltc update, the dashboard's form or cf.
       type: string
-      enum: [push, git, api, up, apply, rollback, update, variables, fork, ""]
+      enum: [push, git, api, up, apply, rollback, update, variables, fork, edit, ""]
     DeployVariable:
       description: A DeployVariable is a variable that a Compose file uses.
       type: object
@@ -12319,6 +12323,7 @@ components:
         An OperationKind says what an Operation does.
 
         - `deploy`
+        - `edit`: creates or changes a single app.
         - `rollback`
         - `update`: an automatic update.
         - `purge`: deletes a project's variables and releases.
@@ -12338,7 +12343,7 @@ components:
         - `drill`
         - `maintenance`: checks backups, or changes their passphrase or location.
       type: string
-      enum: [deploy, rollback, update, purge, start, stop, removal, restore, import, upgrade, backup, snapshot, fork, refresh, clone, move, failover, drill, maintenance]
+      enum: [deploy, edit, rollback, update, purge, start, stop, removal, restore, import, upgrade, backup, snapshot, fork, refresh, clone, move, failover, drill, maintenance, ""]
     OperationState:
       description: |-
         OperationState is the state of an Operation.
@@ -13305,14 +13310,20 @@ components:
           type: array
           items: {type: string}
     ReleaseReservation:
-      description: A ReleaseReservation asks to keep other operations out of a project, while a client plans and builds a release.
+      description: A ReleaseReservation asks to keep other operations out of a project, while a client plans and builds a release, edits an app, or removes apps.
       type: object
       properties:
         project:
           description: such as default.
           type: string
         key:
-          description: of the ReleaseRequest that takes the reservation over.
+          description: of the ReleaseRequest that takes the reservation over, or from NewEditKey.
+          type: string
+        kind:
+          description: 'deploy, edit or removal; empty: deploy.'
+          $ref: '#/components/schemas/OperationKind'
+        subject:
+          description: 'see Operation; empty: the project.'
           type: string
     ReleaseSnapshot:
       description: A ReleaseSnapshot names the snapshots that were taken at one moment before a release changed anything. They cover the apps that the release starts, and the services that those depend on. The zero value means that none were taken.

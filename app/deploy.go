@@ -19,6 +19,9 @@ type Deploy struct {
 	Number int    `json:"number,omitempty"`  // counts the releases of the project from 1; 0 for a deploy that isn't a release
 	UserID string `json:"user_id,omitempty"` // empty before users had IDs
 
+	// ByHand is true for an edit, and for a rollback to one. Such a release has no source, and only the app that Name names.
+	ByHand bool `json:"by_hand,omitempty"`
+
 	Repository string `json:"repository,omitempty"` // a URL without credentials, or the name that was pushed to
 	Commit     string `json:"commit,omitempty"`     // the full hash
 	Subject    string `json:"subject,omitempty"`    // the first line of the commit's message
@@ -56,6 +59,7 @@ const (
 
 	TriggerVariables DeployTrigger = "variables" // a VariablesChange
 	TriggerFork      DeployTrigger = "fork"      // the release that a fork has from its parent
+	TriggerEdit      DeployTrigger = "edit"      // a change of a single app, as by ltc create, ltc update, the dashboard's form or cf
 )
 
 // DeployState is the state of a Deploy.

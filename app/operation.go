@@ -41,6 +41,7 @@ type OperationKind string
 // Kinds of operations.
 const (
 	OperationDeploy      OperationKind = "deploy"
+	OperationEdit        OperationKind = "edit" // creates or changes a single app
 	OperationRollback    OperationKind = "rollback"
 	OperationUpdate      OperationKind = "update" // an automatic update
 	OperationPurge       OperationKind = "purge"  // deletes a project's variables and releases
@@ -145,6 +146,9 @@ func (d Deploy) Operation() Operation {
 		o.Kind = OperationRollback
 	case TriggerUpdate:
 		o.Kind = OperationUpdate
+	case TriggerEdit:
+		o.Kind = OperationEdit
+		o.Subject = JoinName(d.Name, d.Project)
 	}
 	if d.State == DeployQueued {
 		o.State = OperationWaiting

@@ -2,9 +2,12 @@ package app
 
 import (
 	"context"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 )
 
@@ -34,11 +37,34 @@ type ReleaseRequest struct {
 	Converting []string `json:"converting,omitempty"`
 }
 
-// A ReleaseReservation asks to keep other operations out of a project, while a client plans and builds a release.
+// A ReleaseReservation asks to keep other operations out of a project, while a client plans and builds a release, edits an app, or
+// removes apps.
 type ReleaseReservation struct {
 	Project string `json:"project"` // such as default
-	Key     string `json:"key"`     // of the ReleaseRequest that takes the reservation over
+	Key     string `json:"key"`     // of the ReleaseRequest that takes the reservation over, or from NewEditKey
+
+	Kind    OperationKind `json:"kind,omitempty"`    // deploy, edit or removal; empty: deploy
+	Subject string        `json:"subject,omitempty"` // see Operation; empty: the project
 }
+
+// Validate returns an ErrInvalid unless r can be granted.
+func (r ReleaseReservation) Validate() error {
+	if r.Key == "" {
+		return Invalid(`missing field "key": send the random text that the release will have`)
+	}
+	if !slices.Contains([]OperationKind{"", OperationDeploy, OperationEdit, OperationRemoval}, r.Kind) {
+		return Invalid("invalid kind %.40q: use deploy, edit or removal", r.Kind)
+	}
+	return Project{Name: r.Project}.Validate()
+}
+
+const editKeyPrefix = "edit-"
+
+// NewEditKey returns a key for the reservation of an edit. Unlike with other keys, each change of an app is a release of its own.
+func NewEditKey() string { return editKeyPrefix + rand.Text() }
+
+// IsEditKey reports whether a key is from NewEditKey.
+func IsEditKey(key string) bool { return strings.HasPrefix(key, editKeyPrefix) }
 
 // A ReleaseReport is a client's message about the release that it carries out.
 type ReleaseReport struct {
@@ -80,6 +106,9 @@ type releaseKey struct{}
 func WithReleaseKey(ctx context.Context, key string) context.Context {
 	return context.WithValue(ctx, releaseKey{}, key)
 }
+
+// OutsideReleases returns a context for what a deploy still changes after its release. Its requests neither wait nor make a release.
+func OutsideReleases(ctx context.Context) context.Context { return WithReleaseKey(ctx, "none") }
 
 // ReleaseKeyFromContext returns the key that ctx carries, or "".
 func ReleaseKeyFromContext(ctx context.Context) string {

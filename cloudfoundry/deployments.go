@@ -185,6 +185,14 @@ func (c *call) createDeployment() (any, error) {
 		return nil, unprocessable("Steps of a canary are not supported. Leave out --instance-steps: it pauses once, after the first instance.")
 	}
 
+	if a.hasChanges() || in.Revision.GUID != "" || in.Droplet.GUID != "" {
+		end, err := c.claimSpace(&a)
+		if err != nil {
+			return nil, err
+		}
+		defer end()
+	}
+
 	before := a
 	d := deploymentRecord{GUID: app.NewGUID(), Previous: c.dropletOf(a), Metadata: in.Metadata}
 	if in.Revision.GUID != "" {

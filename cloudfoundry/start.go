@@ -20,7 +20,7 @@ func (c *call) run(restart bool) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := c.changeAll(&a, func() error { return c.start(&a, app.RolloutOptions{Strategy: app.Recreate}, restart) }); err != nil {
+	if err := c.startAll(&a, restart); err != nil {
 		return nil, err
 	}
 
@@ -36,6 +36,18 @@ func (c *call) run(restart bool) (any, error) {
 		return nil, err
 	}
 	return c.appResource(a), nil
+}
+
+// startAll starts all processes of an app. It only waits for other operations if there are changes to apply.
+func (c *call) startAll(a *cfApp, restart bool) error {
+	if a.hasChanges() && (restart || a.state() != "STARTED") {
+		end, err := c.claimSpace(a)
+		if err != nil {
+			return err
+		}
+		defer end()
+	}
+	return c.changeAll(a, func() error { return c.start(a, app.RolloutOptions{Strategy: app.Recreate}, restart) })
 }
 
 // start applies the pending changes, and starts the app. A running app is changed only if restart is set.

@@ -116,7 +116,7 @@ func (o *Op) claim(ctx context.Context, claim Claim, project string) (release fu
 		return func() {}, nil
 	}
 
-	own := o.enqueue(project, ticket{claim: claim})
+	own := o.enqueue(project, ticket{claim: claim, isPlanned: o.spec.IsPlanned})
 	release = sync.OnceFunc(func() { o.runner.dequeue(project, func(p *place) bool { return p == own }) })
 	if err := o.await(ctx, project, own); err != nil {
 		release()

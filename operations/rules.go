@@ -17,6 +17,7 @@ const (
 	Nothing Claim = iota // it never waits, and nothing waits for it
 	Deploy               // it changes apps, and makes its plan once it has the claim
 	Planned              // it changes apps by a plan that another change would make stale
+	Edit                 // it changes a single app, and doesn't wait for the rollout
 	Data                 // it replaces data
 	Copy                 // it prepares a Capture, by copying what it can while the apps run
 	Capture              // it copies data at one moment
@@ -37,13 +38,14 @@ const (
 
 // meetings has the outcome for a claim that arrives, by the claim that was there first. A Drill only meets another one.
 var meetings = map[Claim]map[Claim]outcome{
-	Deploy:  {Deploy: wait, Planned: wait, Data: wait, Copy: wait, Capture: wait, Stop: wait, Removal: wait},
-	Planned: {Deploy: refuse, Planned: refuse, Data: refuse, Copy: wait, Capture: wait, Stop: refuse, Removal: refuse},
-	Data:    {Deploy: wait, Planned: wait, Data: wait, Copy: wait, Capture: wait, Stop: wait, Removal: wait},
-	Copy:    {Deploy: wait, Planned: wait, Data: wait, Copy: proceed, Capture: proceed, Stop: wait, Removal: wait},
-	Capture: {Deploy: wait, Planned: wait, Data: wait, Copy: proceed, Capture: proceed, Stop: wait, Removal: wait},
-	Stop:    {Deploy: cancel, Planned: cancel, Data: wait, Copy: proceed, Capture: wait, Stop: wait, Removal: wait},
-	Removal: {Deploy: cancel, Planned: cancel, Data: wait, Copy: wait, Capture: wait, Stop: wait, Removal: wait},
+	Deploy:  {Deploy: wait, Planned: wait, Edit: wait, Data: wait, Copy: wait, Capture: wait, Stop: wait, Removal: wait},
+	Planned: {Deploy: refuse, Planned: refuse, Edit: wait, Data: refuse, Copy: wait, Capture: wait, Stop: refuse, Removal: refuse},
+	Edit:    {Deploy: wait, Planned: wait, Edit: proceed, Data: wait, Copy: proceed, Capture: wait, Stop: wait, Removal: wait},
+	Data:    {Deploy: wait, Planned: wait, Edit: wait, Data: wait, Copy: wait, Capture: wait, Stop: wait, Removal: wait},
+	Copy:    {Deploy: wait, Planned: wait, Edit: wait, Data: wait, Copy: proceed, Capture: proceed, Stop: wait, Removal: wait},
+	Capture: {Deploy: wait, Planned: wait, Edit: wait, Data: wait, Copy: proceed, Capture: proceed, Stop: wait, Removal: wait},
+	Stop:    {Deploy: cancel, Planned: cancel, Edit: cancel, Data: wait, Copy: proceed, Capture: wait, Stop: wait, Removal: wait},
+	Removal: {Deploy: cancel, Planned: cancel, Edit: cancel, Data: wait, Copy: wait, Capture: wait, Stop: wait, Removal: wait},
 	Drill:   {Drill: refuse},
 }
 
@@ -54,14 +56,15 @@ const StuckAfter = 10 * time.Minute
 var patience = map[Claim]map[Claim]time.Duration{
 	Deploy:  {Copy: time.Minute}, // a backup can upload for hours before its moment
 	Planned: {Copy: 10 * time.Second},
-	Copy:    {Deploy: StuckAfter, Planned: StuckAfter},
-	Capture: {Deploy: StuckAfter, Planned: StuckAfter},
+	Copy:    {Deploy: StuckAfter, Planned: StuckAfter, Edit: StuckAfter},
+	Capture: {Deploy: StuckAfter, Planned: StuckAfter, Edit: StuckAfter},
 }
 
 // claims has the claim of each kind of operation.
 var claims = map[app.OperationKind]Claim{
 	app.OperationDeploy:      Deploy,
 	app.OperationStart:       Deploy,
+	app.OperationEdit:        Edit,
 	app.OperationRollback:    Planned,
 	app.OperationUpdate:      Planned,
 	app.OperationPurge:       Planned,
@@ -86,7 +89,7 @@ func (s Spec) claim() Claim {
 	switch {
 	case s.ClaimsNothing:
 		return Nothing
-	case s.IsPlanned:
+	case s.IsPlanned && claims[s.Kind] == Deploy:
 		return Planned
 	}
 	return claims[s.Kind]
@@ -97,6 +100,18 @@ type ticket struct {
 	claim  Claim
 	family string    // the ID of the operation, or of the one on whose behalf it works
 	since  time.Time // when the claim was granted; zero while it waits
+
+	isPlanned bool // see Spec.IsPlanned
+}
+
+// meets returns what happens to t, which arrives, because of another ticket.
+func (t ticket) meets(other ticket) outcome {
+	result := meetings[t.claim][other.claim]
+	wouldGoStale := t.claim == Edit && t.isPlanned && other.claim != Capture
+	if result == wait && wouldGoStale {
+		return refuse
+	}
+	return result
 }
 
 func (t ticket) isHeld() bool { return !t.since.IsZero() }
@@ -145,7 +160,7 @@ func decide(queue []ticket, position int, now time.Time) (v verdict) {
 			continue
 		}
 
-		switch meetings[own.claim][other.claim] {
+		switch own.meets(other) {
 		case proceed:
 			continue
 		case refuse:

@@ -10,7 +10,7 @@ import (
 
 var (
 	noon      = time.Date(2027, 1, 4, 12, 0, 0, 0, time.UTC)
-	allClaims = []Claim{Deploy, Planned, Data, Copy, Capture, Stop, Removal}
+	allClaims = []Claim{Deploy, Planned, Edit, Data, Copy, Capture, Stop, Removal}
 )
 
 func held(claim Claim, family string, age time.Duration) ticket {
@@ -94,6 +94,22 @@ func TestDecide(t *testing.T) {
 			[]ticket{held(Capture, "a", 0), waiting(Deploy, "b"), waiting(Planned, "c")},
 			verdict{outcome: refuse, because: 1},
 		},
+		"edits share": {
+			[]ticket{held(Edit, "a", 0), {claim: Edit, family: "b", isPlanned: true}},
+			verdict{outcome: proceed},
+		},
+		"an edit waits for a deploy": {
+			[]ticket{held(Deploy, "a", 0), waiting(Edit, "b")},
+			verdict{outcome: wait},
+		},
+		"unless it has read its app already": {
+			[]ticket{held(Deploy, "a", 0), {claim: Edit, family: "b", isPlanned: true}},
+			verdict{outcome: refuse},
+		},
+		"which a capture doesn't change": {
+			[]ticket{held(Capture, "a", 0), {claim: Edit, family: "b", isPlanned: true}},
+			verdict{outcome: wait},
+		},
 		"a stop cancels all deploys, but no restore": {
 			[]ticket{held(Deploy, "a", 0), waiting(Data, "b"), waiting(Deploy, "c"), waiting(Stop, "d")},
 			verdict{outcome: wait, cancels: []int{0, 2}},
@@ -150,9 +166,10 @@ func grantAll(queue []ticket, now time.Time) []ticket {
 
 func mayOverlap(a, b ticket, now time.Time) bool {
 	reads := func(t ticket) bool { return t.claim == Copy || t.claim == Capture }
-	changesApps := b.claim == Deploy || b.claim == Planned
+	changesApps := b.claim == Deploy || b.claim == Planned || b.claim == Edit
 	isStuck := changesApps && now.Sub(b.since) >= StuckAfter
-	return (reads(a) && (reads(b) || isStuck)) || (a.claim == Copy && (changesApps || b.claim == Stop))
+	areEdits := a.claim == Edit && b.claim == Edit
+	return areEdits || (reads(a) && (reads(b) || isStuck)) || (a.claim == Copy && (changesApps || b.claim == Stop))
 }
 
 func checkHolders(t *testing.T, seed uint64, queue []ticket, now time.Time) {

@@ -58,7 +58,7 @@ type Spec struct {
 	ClaimsNothing bool
 	// ClaimsLate is for work that first receives its input, which a client could drag out. It calls ClaimNow before it changes anything.
 	ClaimsLate bool
-	// IsPlanned is for a deploy that has made its plan without the claim.
+	// IsPlanned is for a deploy or an edit that has made its plan without the claim.
 	IsPlanned bool
 
 	// Unrecorded is for work that has a record of its own, or needs none. Such an operation is forgotten when it ends.
@@ -101,7 +101,7 @@ type Runner struct {
 
 // Releases has the records of the operations that make releases.
 type Releases interface {
-	Deploys(project string) []app.Deploy // of all projects if project is empty
+	History(project string) []app.Deploy // of all projects if project is empty
 	Deploy(id string) (app.Deploy, bool)
 }
 
@@ -397,7 +397,7 @@ func (r *Runner) List() []app.Operation {
 	r.mu.Unlock()
 
 	if releases != nil {
-		for _, d := range releases.Deploys("") {
+		for _, d := range releases.History("") {
 			all[d.ID] = withRelease(all[d.ID], d)
 		}
 	}

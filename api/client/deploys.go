@@ -89,6 +89,21 @@ func (c *Client) ReserveRelease(ctx context.Context, r app.ReleaseReservation, c
 	return err
 }
 
+// ReserveEdit returns once no other operation changes the project of an app, and keeps it that way until end is called. Read the app
+// after that, and change it with the context editing, which also ends if somebody cancels the reservation.
+func (c *Client) ReserveEdit(ctx context.Context, name string) (editing context.Context, end func(), err error) {
+	r := app.ReleaseReservation{Project: app.ProjectOf(name), Key: app.NewEditKey(), Kind: app.OperationEdit, Subject: name}
+	ctx, cancel := context.WithCancelCause(ctx)
+	err = c.ReserveRelease(ctx, r, cancel)
+
+	isRefused := errors.Is(err, app.ErrInvalid) || errors.Is(err, app.ErrForbidden) // the edit itself gets a better error
+	if err != nil && !isRefused {
+		cancel(nil)
+		return ctx, nil, err
+	}
+	return app.WithReleaseKey(ctx, r.Key), func() { cancel(nil) }, nil
+}
+
 // BeginRelease begins a release whose changes the caller makes with app.WithReleaseKey. The result is zero if no release is needed.
 func (c *Client) BeginRelease(ctx context.Context, r app.ReleaseRequest) (app.Deploy, error) {
 	d, err := call(ctx, c, api.BeginRelease, r)

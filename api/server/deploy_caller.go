@@ -17,6 +17,9 @@ func WithInternalCaller(ctx context.Context, identify func() (app.Principal, err
 	return context.WithValue(ctx, internalCallerKey{}, identify)
 }
 
+// IsInternal reports whether ctx is that of a request that the brain itself has made.
+func IsInternal(ctx context.Context) bool { return ctx.Value(internalCallerKey{}) != nil }
+
 // InternalCallerOf returns the caller of a request that the brain itself has made.
 func InternalCallerOf(r *http.Request) (who app.Principal, isInternal bool, err error) {
 	identify, isInternal := r.Context().Value(internalCallerKey{}).(func() (app.Principal, error))

@@ -21,7 +21,7 @@ type Deploys interface {
 	StartFiles(user string, r app.DeployRequest) (app.Deploy, error)
 	PlanFiles(ctx context.Context, user string, r app.DeployRequest) (app.DeployPlan, error)
 
-	Deploys(project string) []app.Deploy // newest first; an empty project stands for all
+	History(project string) []app.Deploy // newest first; an empty project stands for all
 	Deploy(id string) (app.Deploy, bool)
 
 	// Output returns a deploy's output, starting at offset. If there is no output yet, the call waits, at most until
@@ -61,7 +61,7 @@ func (s *server) listDeploys(c *gin.Context) ([]app.Deploy, error) {
 	if s.cfg.Deploys == nil {
 		return nil, nil
 	}
-	return s.cfg.Deploys.Deploys(c.Query("project")), nil
+	return s.cfg.Deploys.History(c.Query("project")), nil
 }
 
 func (s *server) showDeployOutput(c *gin.Context) (app.DeployOutput, error) {
@@ -92,12 +92,8 @@ func (s *server) cancelDeploy(c *gin.Context) error {
 }
 
 func (s *server) reserveRelease(c *gin.Context, r app.ReleaseReservation) {
-	if err := (app.Project{Name: r.Project}).Validate(); err != nil {
+	if err := r.Validate(); err != nil {
 		s.respondError(c, err)
-		return
-	}
-	if r.Key == "" {
-		s.respondError(c, app.Invalid(`missing field "key": send the random text that the release will have`))
 		return
 	}
 
@@ -137,7 +133,7 @@ func (s *server) compareReleases(c *gin.Context) (app.DeployPlan, error) {
 		return app.DeployPlan{}, err
 	}
 
-	for _, from := range s.cfg.Deploys.Deploys(to.Project) {
+	for _, from := range s.cfg.Deploys.History(to.Project) {
 		if strconv.Itoa(from.Number) == c.Query("from") {
 			return s.cfg.Deploys.Compare(from, to)
 		}

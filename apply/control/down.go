@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
@@ -30,7 +31,30 @@ func Down(ctx context.Context, e *apply.Env, p source.ComposeProject, o DownOpti
 	if err := source.CheckComposeTarget(ctx, e, p); err != nil {
 		return err
 	}
+	if o.Preview {
+		return takeDown(ctx, e, p, o)
+	}
+	return asRemoval(ctx, e, p.Name, func(ctx context.Context) error { return takeDown(ctx, e, p, o) })
+}
 
+// asRemoval calls remove with the claim of a project's removal, which cancels its deploys and waits for other operations.
+func asRemoval(ctx context.Context, e *apply.Env, project string, remove func(context.Context) error) error {
+	claimed, end := context.WithCancelCause(ctx)
+	defer end(nil)
+
+	r := app.ReleaseReservation{Project: project, Key: rand.Text(), Kind: app.OperationRemoval}
+	if err := e.Brain.ReserveRelease(claimed, r, end); err != nil {
+		return fmt.Errorf("nothing was removed: %w", err)
+	}
+
+	err := remove(claimed)
+	if err != nil && claimed.Err() != nil && ctx.Err() == nil {
+		return apply.Fail(apply.Failed, fmt.Errorf("some services of %s may be left: %w", project, context.Cause(claimed)))
+	}
+	return err
+}
+
+func takeDown(ctx context.Context, e *apply.Env, p source.ComposeProject, o DownOptions) error {
 	apps, tasks, err := inspect.Services(ctx, e, p, nil, true)
 	if err != nil {
 		return err

@@ -336,6 +336,10 @@ func changeScale(ctx context.Context, e *apply.Env, name string, change func(*ap
 		return apply.IgnoreNotFound(err)
 	}
 
+	if app.ReleaseKeyFromContext(ctx) == "" {
+		ctx = app.OutsideReleases(ctx)
+	}
+
 	want := now.App
 	change(&want)
 	if len(appdiff.Diff(now.App, want)) > 0 {

@@ -195,7 +195,12 @@ func (c createCmd) run(ctx context.Context, a app.App) error {
 		return fmt.Errorf("create %s: %w", name, err)
 	}
 
-	a, err = c.brain.CreateApp(as, a)
+	editing, endEdit, err := c.brain.ReserveEdit(as, name)
+	if err != nil {
+		return fmt.Errorf("create %s: %w", name, err)
+	}
+	a, err = c.brain.CreateApp(editing, a)
+	endEdit()
 	if err != nil {
 		return fmt.Errorf("create %s: %w", name, err)
 	}

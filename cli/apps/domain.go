@@ -92,6 +92,12 @@ func newDomainRemove(st *cmdutil.Streams) *cobra.Command {
 
 // changeDomain adds or removes the route in args, as f says, and returns it.
 func changeDomain(ctx context.Context, st *cmdutil.Streams, c *client.Client, args []string, f updateFlags) (app.Route, error) {
+	ctx, endEdit, err := c.ReserveEdit(ctx, args[0])
+	if err != nil {
+		return app.Route{}, fmt.Errorf("change the routes of %s: %w", args[0], err)
+	}
+	defer endEdit()
+
 	before, err := c.App(ctx, args[0])
 	if errors.Is(err, app.ErrNotFound) && strings.Contains(args[0], ".") && !strings.Contains(args[1], ".") {
 		err = &cmdutil.Failure{Code: cmdutil.ExitSyntax, Err: err, Hint: "the app comes first, and then the host name"}

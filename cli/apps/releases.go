@@ -23,7 +23,8 @@ func newRelease(st *cmdutil.Streams) *cobra.Command {
 		Use:   "release",
 		Short: "List, inspect and cancel the releases of projects",
 		Long: `Lattice keeps the last 20 releases of each project. Every deploy makes one, whether it comes from 'deploy', 'compose up',
-'apply', 'git push', a branch that the project follows, the dashboard or an automatic update.
+'apply', 'git push', a branch that the project follows, the dashboard or an automatic update. So does a change
+of a single app, as with 'create', 'update' or cf; the last 20 of those are kept besides.
 '` + st.Program + ` rollback --project NAME' goes back to an earlier one.
 
 To deploy with 'git push', add your public key with '` + st.Program + ` ssh-key add FILE', which prints the

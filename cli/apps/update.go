@@ -157,6 +157,12 @@ type updateCmd struct {
 
 func (u *updateCmd) run(cmd *cobra.Command, name string, command []string) error {
 	ctx := cmd.Context()
+	editing, endEdit, err := u.reserve(ctx, name)
+	if err != nil {
+		return fmt.Errorf("update %s: %w", name, err)
+	}
+	defer endEdit()
+
 	before, err := u.brain.App(ctx, name)
 	if errors.Is(err, app.ErrNotFound) && u.Follow.Given() && !strings.Contains(name, ".") {
 		return fmt.Errorf("update %s: %w; for all apps of a project, leave out APP and use --project %[1]s", name, err)
@@ -208,7 +214,7 @@ func (u *updateCmd) run(cmd *cobra.Command, name string, command []string) error
 	}
 
 	warnOfUnknownApps(ctx, u.st, u.brain, after)
-	as, err := u.login.WithLogin(ctx, u.st)
+	as, err := u.login.WithLogin(editing, u.st)
 	if err != nil {
 		return err
 	}
@@ -217,6 +223,7 @@ func (u *updateCmd) run(cmd *cobra.Command, name string, command []string) error
 	}
 
 	a, err := u.brain.UpdateApp(as, after, u.options(), u.pull)
+	endEdit()
 	if err != nil {
 		return fmt.Errorf("update %s: %w", name, err)
 	}
@@ -255,6 +262,14 @@ func (u *updateCmd) run(cmd *cobra.Command, name string, command []string) error
 	}
 
 	return u.awaitRollout(ctx, a)
+}
+
+// reserve is Client.ReserveEdit, except for a dry run.
+func (u *updateCmd) reserve(ctx context.Context, name string) (editing context.Context, end func(), err error) {
+	if u.dryRun {
+		return ctx, func() {}, nil
+	}
+	return u.brain.ReserveEdit(ctx, name)
 }
 
 // printDryRun prints what would change and where instances would run.

@@ -69,6 +69,11 @@ func (r *Runner) contentOf(id string) (c content, err error) {
 
 // resolve completes a release that has succeeded with its apps, and with what it inherits from the previous release.
 func (r *Runner) resolve(rec *record, c content) content {
+	if rec.ByHand {
+		c.apps = r.editedApp(rec.Members[0], c.journal)
+		return c
+	}
+
 	previous := r.current(rec.Project, rec.Name)
 	if rec.SourceDigest == "" && previous.ID != "" {
 		inherited, err := r.contentOf(previous.ID)

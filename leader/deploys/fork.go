@@ -15,13 +15,13 @@ import (
 // HasProject reports whether a project has variables or releases.
 func (r *Runner) HasProject(project string) bool {
 	_, hasVariables := r.variables.Get(project)
-	return hasVariables || slices.Contains(r.variables.Damaged(), project) || len(r.recordsOf(project)) > 0
+	return hasVariables || slices.Contains(r.variables.Damaged(), project) || len(r.historyOf(project)) > 0
 }
 
 // CancelAll cancels the deploys of a project, and waits until they have ended.
 func (r *Runner) CancelAll(ctx context.Context, project string) error {
 	r.cancelReservations(project)
-	all := r.Deploys(project)
+	all := r.History(project)
 	for _, d := range all {
 		_ = r.Cancel(app.System(), d.ID) // most have ended
 	}

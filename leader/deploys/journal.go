@@ -10,6 +10,7 @@ import (
 	"lattice/api"
 	"lattice/api/server"
 	"lattice/app"
+	"lattice/app/appdiff"
 	"lattice/internal/table"
 	"lattice/registry"
 )
@@ -286,6 +287,9 @@ func (t trackedApps) Create(ctx context.Context, a app.App) (app.App, error) {
 	if a.Origin.OneOff {
 		return t.Apps.Create(ctx, a)
 	}
+	if isByHand(ctx) {
+		return t.r.editApp(ctx, appEdit{name: a.Name, verb: "create", change: func() (app.App, error) { return t.Apps.Create(ctx, a) }})
+	}
 	if err := t.r.trackBuiltImage(ctx, app.ProjectOf(a.Name), a.Image); err != nil {
 		return a, err
 	}
@@ -293,10 +297,29 @@ func (t trackedApps) Create(ctx context.Context, a app.App) (app.App, error) {
 }
 
 func (t trackedApps) Update(ctx context.Context, a app.App, o app.RolloutOptions, pull bool) (app.App, error) {
+	update := func() (app.App, error) { return t.Apps.Update(ctx, a, o, pull) }
+	if isByHand(ctx) {
+		now := t.r.appNow(a.Name)
+		if now == nil || now.Origin.OneOff {
+			return update()
+		}
+		isSame := !pull && len(appdiff.Diff(now.WithDefaults(), a.Inherit(*now))) == 0
+		return t.r.editApp(ctx, appEdit{name: a.Name, verb: "update", change: update, neverWaits: isSame})
+	}
+
 	if err := t.r.trackBuiltImage(ctx, app.ProjectOf(a.Name), a.Image); err != nil {
 		return a, err
 	}
-	return t.r.trackApp(ctx, a.Name, func() (app.App, error) { return t.Apps.Update(ctx, a, o, pull) })
+	return t.r.trackApp(ctx, a.Name, update)
+}
+
+// Rollback never waits, because it is how users repair an app.
+func (t trackedApps) Rollback(ctx context.Context, name string, revision uint64) (app.App, error) {
+	rollBack := func() (app.App, error) { return t.Apps.Rollback(ctx, name, revision) }
+	if !isByHand(ctx) {
+		return rollBack()
+	}
+	return t.r.editApp(ctx, appEdit{name: name, verb: "roll back", change: rollBack, neverWaits: true})
 }
 
 func (t trackedApps) Restart(ctx context.Context, name string, index int) (app.App, error) {

@@ -206,6 +206,10 @@ func (r *Runner) resume(rec record) error {
 		switch {
 		case rec.Failure != "":
 			failure = errors.New(rec.Failure)
+		case rec.Trigger == app.TriggerEdit:
+			resumed()
+			r.watchEdit(ctx, l)
+			return
 		case rec.Trigger.IsLocal():
 			resumed()
 			r.supervise(ctx, l)
@@ -306,7 +310,8 @@ func (r *Runner) finish(l *live, err error) app.Deploy {
 		r.cfg.Log.Warn("can't record the end of a release", "release", rec.ID, "err", err)
 	}
 
-	if !rec.Trigger.IsLocal() || rec.Unattended { // otherwise its user has seen it, and the apps have their own events
+	isCommand := rec.Trigger.IsLocal() || rec.Trigger == app.TriggerEdit
+	if !isCommand || rec.Unattended { // otherwise its user has seen it, and the apps have their own events
 		r.cfg.Emit(endEvent(rec.Deploy))
 	}
 	if l.endData != nil { // it no longer changes, since l is sealed

@@ -1,7 +1,9 @@
 package deploys
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"lattice/app"
 	"lattice/operations"
@@ -32,7 +34,7 @@ func (r *Runner) specOf(d app.Deploy, print func(string)) operations.Spec {
 func (r *Runner) newLive(rec record) (*live, error) {
 	l := &live{rec: rec}
 	spec := r.specOf(rec.Deploy, func(line string) { l.printf("%s", line) })
-	spec.IsPlanned = rec.Trigger.IsLocal() // one that can wait has a reservation
+	spec.IsPlanned = rec.Trigger.IsLocal() || rec.Trigger == app.TriggerEdit // one that can wait has a reservation
 
 	owner := app.Principal{ID: rec.UserID, Name: rec.User} // only a name: the release has its user's rights at each request
 	op, err := r.cfg.Operations.Begin(app.WithPrincipal(r.term, owner), spec)
@@ -63,7 +65,14 @@ type reservation struct {
 func (r *Runner) Reserve(ctx context.Context, req app.ReleaseReservation, print func(string), granted func(app.Operation)) error {
 	who := app.PrincipalFromContext(ctx)
 	d := app.Deploy{ID: app.ReleaseID(app.WithReleaseKey(ctx, req.Key), req.Project), Project: req.Project}
-	op, err := r.cfg.Operations.Begin(app.WithPrincipal(r.term, who), r.specOf(d, print))
+	spec := r.specOf(d, print)
+	spec.Kind = cmp.Or(req.Kind, spec.Kind)
+	spec.Subject = cmp.Or(req.Subject, spec.Subject)
+	if spec.Kind == app.OperationRemoval {
+		spec.Cancel = nil // as for the removal of a project, an editor can't cancel an admin's
+	}
+
+	op, err := r.cfg.Operations.Begin(app.WithPrincipal(r.term, who), spec)
 	if err != nil {
 		return err
 	}
@@ -73,7 +82,9 @@ func (r *Runner) Reserve(ctx context.Context, req app.ReleaseReservation, print 
 		return r.endReservation(op, err)
 	}
 
-	op.SetStep("Its command is planning, building, or waiting for an answer")
+	if spec.Kind == app.OperationDeploy {
+		op.SetStep("Its command is planning, building, or waiting for an answer")
+	}
 	own := &reservation{op: op, release: release, taken: make(chan struct{})}
 	r.mu.Lock()
 	r.reservations[d.ID] = own
@@ -98,6 +109,13 @@ func (r *Runner) endReservation(op *operations.Op, err error) error {
 		return errStopping
 	}
 	return err
+}
+
+// isReserved reports whether the reservation with an ID has its claim.
+func (r *Runner) isReserved(id string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.reservations[id] != nil
 }
 
 // takeReservation returns the reservation for a release, whose operation the caller must end, or nil.
@@ -126,7 +144,8 @@ func (r *Runner) newLocal(ctx context.Context, rec record) (*live, error) {
 // cancelReservations cancels the reservations of a project.
 func (r *Runner) cancelReservations(project string) {
 	for _, o := range r.cfg.Operations.List() {
-		if o.Kind == app.OperationDeploy && o.Subject == project && o.Release == 0 && !o.Ended() {
+		changesApps := o.Kind == app.OperationDeploy || o.Kind == app.OperationEdit
+		if changesApps && slices.Contains(o.Projects, project) && o.Release == 0 && !o.Ended() {
 			_ = r.cfg.Operations.Cancel(app.ProjectPrincipal(project), o.ID) // it may have just ended
 		}
 	}

@@ -22,7 +22,7 @@ func (r *Runner) Purge(project string) error {
 
 // purge is Purge for a caller that has the project's claim.
 func (r *Runner) purge(project string) error {
-	all := r.recordsOf(project)
+	all := r.historyOf(project)
 	if i := slices.IndexFunc(all, func(rec record) bool { return !rec.Ended() }); i >= 0 {
 		return errBusy(project, all[i].ID)
 	}

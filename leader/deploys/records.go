@@ -103,9 +103,14 @@ func (r *Runner) Deploy(id string) (app.Deploy, bool) {
 	return d, d.ID != ""
 }
 
-// Deploys returns the last deploys of a project, or of all projects if project is empty, newest first.
-func (r *Runner) Deploys(project string) (all []app.Deploy) {
-	for _, rec := range r.recordsOf(project) {
+// History returns the last releases of a project, or of all projects if project is empty, newest first.
+func (r *Runner) History(project string) []app.Deploy { return r.deploysOf(r.historyOf(project)) }
+
+// Deploys is History without the releases that were made by hand.
+func (r *Runner) Deploys(project string) []app.Deploy { return r.deploysOf(r.recordsOf(project)) }
+
+func (r *Runner) deploysOf(records []record) (all []app.Deploy) {
+	for _, rec := range records {
 		if d, ok := r.Deploy(rec.ID); ok {
 			all = append(all, d)
 		}
@@ -114,7 +119,12 @@ func (r *Runner) Deploys(project string) (all []app.Deploy) {
 }
 
 // recordsOf is Deploys for records.
-func (r *Runner) recordsOf(project string) (all []record) {
+func (r *Runner) recordsOf(project string) []record {
+	return slices.DeleteFunc(r.historyOf(project), func(rec record) bool { return rec.ByHand })
+}
+
+// historyOf is History for records.
+func (r *Runner) historyOf(project string) (all []record) {
 	for _, rec := range r.records.Each {
 		if project == "" || rec.Project == project {
 			all = append(all, rec)
@@ -192,9 +202,9 @@ func (r *Runner) save(rec *record, out *output, rows table.Batch) error {
 		}
 
 		if !exists {
-			all := r.recordsOf("")
+			all := r.historyOf("")
 			rec.number(all, time.Now().UTC())
-			for _, id := range expired(slices.Insert(all, 0, *rec), r.hasApps) {
+			for _, id := range displacedBy(*rec, all, r.hasApps) {
 				if len(rows) > maxEntries { // a transaction is limited, so the next release deletes the rest
 					break
 				}
@@ -232,6 +242,16 @@ func (rec *record) number(newestFirst []record, now time.Time) {
 			rec.CreatedAt = last.CreatedAt
 		}
 	}
+}
+
+// displacedBy returns the IDs of the releases that make room for a new one. Those that were made by hand have limits of their own, so
+// that they never displace the release of a source.
+func displacedBy(rec record, newestFirst []record, hasApps func(record) bool) []string {
+	rivals := slices.DeleteFunc(newestFirst, func(other record) bool { return other.ByHand != rec.ByHand })
+	if rec.ByHand {
+		hasApps = func(record) bool { return false } // an app's revisions remain
+	}
+	return expired(slices.Insert(rivals, 0, rec), hasApps)
 }
 
 // expired returns the IDs of the releases that are no longer kept. As long as a set has apps, neither failures nor other

@@ -16,7 +16,7 @@ func eachSuccess(store table.Store, visit func(record, content) error) error {
 	}
 
 	r := &Runner{cfg: Config{Store: store}, records: records}
-	for _, rec := range r.recordsOf("") {
+	for _, rec := range r.historyOf("") {
 		if rec.State != app.DeploySucceeded {
 			continue
 		}

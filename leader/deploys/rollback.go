@@ -32,8 +32,8 @@ type rollback struct {
 	snapshots []record // for RestoreData, see chooseSnapshots
 }
 
-// chooseTarget returns the release with a number. For 0, that is the release before the last change. A rollback counts
-// as the release that it went to, so a second rollback goes further back.
+// chooseTarget returns the release with a number. For 0, that is the release before the last change of a source. A rollback
+// counts as the release that it went to, so a second rollback goes further back.
 func chooseTarget(project string, newestFirst []record, number int) (record, error) {
 	advice := fmt.Sprintf("'ltc releases --project %s' lists the releases", project)
 	good := slices.DeleteFunc(slices.Clone(newestFirst), func(rec record) bool {
@@ -46,6 +46,8 @@ func chooseTarget(project string, newestFirst []record, number int) (record, err
 		}
 		return record{}, app.Invalid("the project %s has no successful release %d: %s", project, number, advice)
 	}
+
+	good = slices.DeleteFunc(good, func(rec record) bool { return rec.ByHand })
 	if slices.ContainsFunc(good, func(rec record) bool { return rec.Name != good[0].Name }) {
 		return record{}, app.Invalid("the project %s has several sources, so name the release to go back to: %s", project, advice)
 	}
@@ -70,7 +72,7 @@ func chooseTarget(project string, newestFirst []record, number int) (record, err
 }
 
 // rewind returns an app without the changes of later releases, whose entries are newest first. What people have set by
-// hand is in no journal, and so stays. then is the app in the earlier release.
+// hand stays, unless it is in these entries. then is the app in the earlier release.
 func rewind(now, then app.App, later journal) app.App {
 	a := now
 	for _, e := range later {
@@ -94,29 +96,20 @@ func rewind(now, then app.App, later journal) app.App {
 
 // planRollback returns the plan for a request. To carry it out, the caller must have the project's claim.
 func (r *Runner) planRollback(req app.ProjectRollback) (p rollback, err error) {
-	all := r.recordsOf(req.Project)
 	p.ProjectRollback = req
 	if req.RestoreData && req.Release == 0 {
-		req.Release = dataTarget(all)
+		req.Release = dataTarget(r.recordsOf(req.Project))
 	}
-	if p.target, err = chooseTarget(req.Project, all, req.Release); err != nil {
+	if p.target, err = chooseTarget(req.Project, r.historyOf(req.Project), req.Release); err != nil {
 		return p, err
 	}
+	if p.target.ByHand && req.RestoreData {
+		return p, app.Invalid("release %d has only changed %s, and has no snapshot: leave out --restore-data", req.Release, p.target.Members[0])
+	}
 
-	var later journal
-	for _, rec := range all {
-		if rec.Name != p.target.Name || rec.Number <= p.target.Number {
-			continue
-		}
-		if !rec.Ended() {
-			return p, errBusy(req.Project, rec.ID)
-		}
-		c, err := r.contentOf(rec.ID)
-		if err != nil {
-			return p, err
-		}
-		later = append(later, c.journal...)
-		p.undone = append(p.undone, rec)
+	later, err := r.findUndone(&p)
+	if err != nil {
+		return p, err
 	}
 
 	if req.RestoreData {
@@ -144,6 +137,29 @@ func (r *Runner) planRollback(req app.ProjectRollback) (p rollback, err error) {
 		}
 	}
 	return p, nil
+}
+
+// findUndone sets p.undone, and returns the changes that the rollback takes back, newest first.
+func (r *Runner) findUndone(p *rollback) (later journal, err error) {
+	if p.target.ByHand {
+		return r.laterChanges(p.target, r.historyOf(p.Project))
+	}
+
+	for _, rec := range r.recordsOf(p.Project) {
+		if rec.Name != p.target.Name || rec.Number <= p.target.Number {
+			continue
+		}
+		if !rec.Ended() {
+			return nil, errBusy(p.Project, rec.ID)
+		}
+		c, err := r.contentOf(rec.ID)
+		if err != nil {
+			return nil, err
+		}
+		later = append(later, c.journal...)
+		p.undone = append(p.undone, rec)
+	}
+	return later, nil
 }
 
 // planOthers takes back the changes to secrets, drains and tags, as far as nobody else has changed them since.
@@ -320,6 +336,7 @@ func (r *Runner) RollBack(ctx context.Context, req app.ProjectRollback, check fu
 	rec.SourceDigest = cmp.Or(p.target.SourceDigest, digestOf(nil))
 	rec.RolledBack = true
 	rec.Name = p.target.Name
+	rec.ByHand = p.target.ByHand
 	rec.Repository = p.target.Repository
 	rec.Commit = p.target.Commit
 	rec.Subject = p.target.Subject
@@ -340,6 +357,9 @@ func (r *Runner) RollBack(ctx context.Context, req app.ProjectRollback, check fu
 	})
 	if err != nil {
 		return app.Deploy{}, err
+	}
+	if p.target.ByHand {
+		return l.record().Deploy, r.Hold(p.target.Members[0])
 	}
 	return l.record().Deploy, nil
 }

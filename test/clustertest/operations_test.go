@@ -15,6 +15,7 @@ import (
 	"lattice/api/client"
 	"lattice/app"
 	"lattice/apply"
+	"lattice/apply/control"
 	"lattice/apply/execute"
 	"lattice/apply/plan"
 	"lattice/apply/prepare"
@@ -61,6 +62,9 @@ func TestOperationsMeet(t *testing.T) {
 		"lost migration":     (*busyShop).testLostClientsMigrationIsAwaited,
 		"cancelled up":       (*busyShop).testCancellationReachesTheClient,
 		"fork between":       (*busyShop).testForkKeepsItsPlace,
+		"down":               (*busyShop).testDownCancelsADeploy,
+		"edit":               (*busyShop).testEditWaitsForADeploy,
+		"stale edit":         (*busyShop).testUnreservedEditIsRefused,
 		"other project":      (*busyShop).testOperationsStayInTheirProjects,
 	} {
 		runVirtual(t, name, func(t *testing.T) { test(newBusyShop(t)) })
@@ -204,6 +208,50 @@ func (c *busyShop) testStopCancelsADeploy() {
 	if !c.Status("web.shop").App.Stopped {
 		c.t.Error("the deploy has brought web back")
 	}
+}
+
+func (c *busyShop) testDownCancelsADeploy() {
+	running := c.up(2)
+	check(c.t, control.Down(c.context(), c.engine(), source.ComposeProject{Name: "shop"}, control.DownOptions{Orphans: true}))
+
+	if <-running == nil {
+		c.t.Error("the deploy has succeeded")
+	}
+	c.expectOutput("Cancelling admin's deploy of shop")
+	time.Sleep(5 * time.Minute)
+	if left := must(c.Apps(c.t.Context()))(c.t); len(left) > 0 {
+		c.t.Errorf("%s is left", left[0].App.Name)
+	}
+}
+
+func (c *busyShop) testEditWaitsForADeploy() {
+	running := c.up(2)
+	id := c.newest(app.OperationDeploy, app.OperationRunning).ID
+	edit := inBackground(func() error { return setEnv(c.context(), c.Client, "web.shop", "COLOUR", "red") })
+	c.newest(app.OperationEdit, app.OperationWaiting)
+	c.expectOutput("'ltc operation cancel " + id + "'")
+
+	check(c.t, errors.Join(<-running, <-edit))
+	c.expectVersion("shop", 2)
+	if got := c.Status("web.shop").App.Env["COLOUR"]; got != "red" {
+		c.t.Errorf("the colour is %q", got)
+	}
+}
+
+func (c *busyShop) testUnreservedEditIsRefused() {
+	ctx := c.t.Context()
+	running := c.up(2)
+	web := c.Status("web.shop").App
+	web.Env = map[string]string{"COLOUR": "red"}
+	_, err := c.UpdateApp(ctx, web, app.RolloutOptions{}, false)
+	if !errors.Is(err, app.ErrConflict) || !strings.Contains(err.Error(), "ltc operation cancel") {
+		c.t.Errorf("got %v, want a conflict with advice", err)
+	}
+
+	must(c.Scale(ctx, "web.shop", 2))(c.t)
+	must(c.Restart(ctx, "web.shop", 0))(c.t)
+	c.newest(app.OperationDeploy, app.OperationRunning)
+	check(c.t, <-running)
 }
 
 func (c *busyShop) testRollbackIsRefused() {

@@ -189,7 +189,7 @@ func releaseFailsAfterItsCommand(r *releasing) {
 
 func releaseLosesItsClient(r *releasing) {
 	ctx := r.beginHalf()
-	must(0, r.change(r.t.Context(), "web.shop", addDomain))(r.t)
+	must(0, r.change(app.OutsideReleases(r.t.Context()), "web.shop", addDomain))(r.t) // an edit would wait
 	r.Brain.Stop()
 	r.Brain.Start()
 	must(0, r.change(ctx, "web.shop", func(a *app.App) { a.Instances = 2 }))(r.t)
@@ -276,7 +276,7 @@ func releaseRollsBack(r *releasing) {
 	r.expect(2, "extra.shop")
 	r.rollBack(0)
 	r.expect(1)
-	r.rollBack(3)
+	r.rollBack(5)
 	r.expect(3)
 	r.expectDomain()
 	if r.Status("web.shop").App.Env["MINE"] != "yes" {
@@ -284,7 +284,7 @@ func releaseRollsBack(r *releasing) {
 	}
 
 	r.up(3, "")
-	r.expectNewest(6, app.DeploySucceeded)
+	r.expectNewest(8, app.DeploySucceeded)
 }
 
 func releaseRollsBackWithRights(r *releasing) {

@@ -45,7 +45,9 @@ var scaleInFile = regexp.MustCompile(`(scale|instances): \d+`)
 func (r *run) editFile(string) error {
 	all, err := r.api.Deploys(r.ctx)
 	must(r.t, err)
-	newest := slices.IndexFunc(all, func(d app.Deploy) bool { return d.Project == r.source.project && d.State == app.DeploySucceeded })
+	newest := slices.IndexFunc(all, func(d app.Deploy) bool {
+		return d.Project == r.source.project && d.State == app.DeploySucceeded && !d.ByHand
+	})
 	if newest < 0 {
 		return fmt.Errorf("%w: there is no release to edit", errRefused)
 	}

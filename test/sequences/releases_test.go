@@ -74,7 +74,7 @@ func (r *run) setProjectVariable(string) error {
 func (r *run) recordRelease() {
 	all, err := r.api.Deploys(r.ctx)
 	must(r.t, err)
-	i := slices.IndexFunc(all, func(d app.Deploy) bool { return d.Project == r.source.project })
+	i := slices.IndexFunc(all, func(d app.Deploy) bool { return d.Project == r.source.project && !d.ByHand })
 	if i >= 0 && all[i].State == app.DeploySucceeded {
 		r.releases[all[i].Number] = r.source
 	}

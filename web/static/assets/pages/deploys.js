@@ -16,6 +16,7 @@ const triggers = {
   up: 'ltc compose up',
   apply: 'ltc apply',
   update: 'automatic update',
+  edit: 'by hand',
 };
 const RETRY = 2000; // milliseconds
 
@@ -28,8 +29,15 @@ const isRelease = (d) => d.state === 'succeeded' && d.number > 0;
 
 // currentReleases returns the newest successful release of each set in a project's list of deploys.
 export function currentReleases(list) {
-  const releases = list.filter(isRelease);
+  const releases = list.filter((d) => isRelease(d) && !d.by_hand);
   return releases.filter((d) => d === releases.find((other) => other.name === d.name));
+}
+
+// isSuperseded reports whether a later release has replaced d. Any release can replace one that was made by hand.
+function isSuperseded(d, list) {
+  const replaces = (other) =>
+    d.by_hand ? other.apps?.some((name) => d.apps?.includes(name)) : !other.by_hand && other.name === d.name;
+  return list.some((other) => isRelease(other) && other.number > d.number && replaces(other));
 }
 
 // Deploys lists a project's deploys. With last, it is a section with only so many, or nothing if there are none.
@@ -70,7 +78,7 @@ export function Deploys({ project, last }) {
 
 function Row({ d, list, isCurrent, hasActions }) {
   // A failed release may have changed the current one's data.
-  const canRollBack = isRelease(d) && (!isCurrent || hasLaterSnapshot(d, list));
+  const canRollBack = isRelease(d) && (isSuperseded(d, list) || hasLaterSnapshot(d, list));
   return html`<tr>
     <td class="main">
       <a href=${pageOf(d.project, d.id)}><${Title} d=${d} /></a> ${isCurrent && html`<span class="tag">current</span>`}
@@ -155,13 +163,12 @@ export function OneDeploy({ id }) {
 function Release({ d, text }) {
   const [{ value: list = [] }] = usePolled('/deploys?project=' + d.project);
   const canCompare = mayChange() && isRelease(d);
-  const isSuperseded = currentReleases(list).some((other) => other.name === d.name && other.number > d.number);
   const draftPage = d.error && draftPageOf(d.id);
   return html`<div class="row release-head">
       <h2 class="wrap"><${Title} d=${d} /></h2>
       <span role="status"><${State} d=${d} /></span>
       ${mayChange() && !d.ended_at && html`<button class="danger" onClick=${() => cancel(d)}>Cancel deploy</button>`}
-      ${canCompare && isSuperseded && html`<${RollBack} release=${d} list=${list} started=${show} />`}
+      ${canCompare && isSuperseded(d, list) && html`<${RollBack} release=${d} list=${list} started=${show} />`}
       ${draftPage && html`<a class="button" href=${draftPage}><${Icon} name="Pencil" />Edit and try again</a>`}
     </div>
     <p class="muted wrap">

@@ -9,7 +9,7 @@ import { FileChanges, Plan, changedFiles } from '../plan.js';
 export function ReleaseChanges({ release, list }) {
   const [chosen, choose] = useState();
   const others = list.filter(
-    (d) => d.state === 'succeeded' && d.number && d.name === release.name && d.id !== release.id,
+    (d) => d.state === 'succeeded' && d.number && isSameSet(d, release) && d.id !== release.id,
   );
   const other = others.find((d) => d.id === chosen) ?? others.find((d) => d.number < release.number) ?? others.at(-1);
   if (!other) return null;
@@ -54,14 +54,19 @@ function Comparison({ from, to }) {
   </div>`;
 }
 
+const isSameSet = (a, b) => a.name === b.name && a.by_hand === b.by_hand;
+
 // hasLaterSnapshot reports whether a later deploy in the project's list took a snapshot before it began.
 export const hasLaterSnapshot = (release, list) =>
-  list.some((d) => d.name === release.name && d.number > release.number && d.snapshot);
+  list.some((d) => isSameSet(d, release) && d.number > release.number && d.snapshot);
 
 // RollBack is a button that shows the plan for going back to a release. started is called with the new release.
 export function RollBack({ release, list, started, quiet }) {
   const [busy, setBusy] = useState(false);
   const request = { project: release.project, release: release.number };
+  const stays = release.by_hand
+    ? 'Data and other apps stay as they are.'
+    : 'Data and settings made by hand stay as they are.';
   const confirm = ([plan, withData]) =>
     ask({
       title: `Roll ${release.project} back to release ${release.number}`,
@@ -75,7 +80,7 @@ export function RollBack({ release, list, started, quiet }) {
           <div class="stack" aria-live="polite"><${Plan} plan=${f.restoreData ? withData : plan} /></div>
           ${withData && html`<${Checkbox} f=${f} s=${set} name="restoreData" label="Also roll the data back" />`}
           <${Failure} error=${f.restoreData && withData.error} />
-          ${!f.restoreData && html`<span>Data and settings made by hand stay as they are.</span>`}`,
+          ${!f.restoreData && html`<span>${stays}</span>`}`,
       run: async (f) => started(await call('POST', '/deploys/rollback', { ...request, restore_data: f.restoreData })),
     });
   const showPlan = async () => {
