@@ -361,3 +361,13 @@ func TestConcurrentLoads(t *testing.T) {
 	}
 	loading.Wait()
 }
+
+func TestUnsupportedInBuilds(t *testing.T) {
+	p, err := load(t, `
+services:
+  web: {build: {context: ., network: none, ssh: [default]}, restart: "build"}
+`, nil)
+	if err != nil || len(p.Unsupported) != 3 || len(p.UnsupportedInBuilds) != 2 {
+		t.Errorf("got %v, %q, and in builds %q", err, p.Unsupported, p.UnsupportedInBuilds)
+	}
+}

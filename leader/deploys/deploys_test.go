@@ -99,6 +99,7 @@ func TestHostileRepository(t *testing.T) {
 		"variable":         {"it is unknown", []string{"compose.yaml", leak}},
 		"linked .env":      {"it is unknown", []string{"compose.yaml", leak, ".env", "-> " + env}},
 		"env_file":         {"secret.env", []string{"compose.yaml", service("env_file: " + env)}},
+		"missing env_file": {"ltc env set", []string{"compose.yaml", service("env_file: web.env")}},
 		"environ":          {"environ", []string{"compose.yaml", service("env_file: /proc/self/environ")}},
 		"linked env_file":  {"web.env", []string{"compose.yaml", service("env_file: web.env"), "web.env", "-> " + env}},
 		"include":          {"secret.yaml", []string{"compose.yaml", "include: [../../../../../../../.." + yaml + "]"}},

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"lattice/api"
 	"lattice/app"
 )
 
@@ -170,10 +171,21 @@ func TestRollbackToAnUnnumberedDeployHasAdvice(t *testing.T) {
 
 func TestRefusalAdvice(t *testing.T) {
 	who := app.ProjectPrincipal("shop")
-	if got := refusalAdvice(who.NotFound("blog_data")); !strings.Contains(got, "ltc apply") {
-		t.Errorf("for another project's volume: got %q", got)
-	}
-	if got := refusalAdvice(app.ErrNotFound); got != "" {
-		t.Errorf("for another error: got %q", got)
+	shop := app.Project{Name: "shop"}
+	for _, c := range []struct {
+		err  error
+		want string
+	}{
+		{who.NotFound("blog_data"), "ltc apply"},
+		{who.ImageRefusal("cluster/bank/web", "shop"), "ltc apply"},
+		{shop.Check(app.PermissionFolders, "/srv"), "--directories copy"},
+		{shop.Check(app.PermissionFolders, "nfs://nas/shop"), ""},
+		{shop.Check(app.PermissionPorts, "port 22"), ""},
+		{app.ErrNotFound, ""},
+	} {
+		got := refusalAdvice(api.NewErrorBody(c.err).Error.Err()) // as the child gets it
+		if !strings.Contains(got, c.want) || (c.want == "" && got != "") {
+			t.Errorf("%v: got %q, want %q in it", c.err, got, c.want)
+		}
 	}
 }
