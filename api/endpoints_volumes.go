@@ -121,6 +121,8 @@ var (
 			param[string](InQuery, "volume", "NAME/INDEX, for the volume of an app's instance."),
 			param[string](InQuery, "cell", "Where the volume goes. By default, where it is, or where the project's other volumes are."),
 			param[bool](InQuery, "replace", "Set an existing volume aside, as a restore does. Otherwise the error is `exists`."),
+			param[string](InHeader, OperationHeader, "A random ID of 12 hexadecimal digits, by which the client can cancel the operation. "+
+				"With it, the import goes on if the connection is lost after the archive has arrived."),
 		},
 	})
 	UndoRestore = declare[VolumeUndoRequest, app.VolumeProgress]("volumes.undoRestore", "POST /volumes/:id/undo-restore", Operation{

@@ -35,6 +35,16 @@ type Operation struct {
 	EndedAt   time.Time `json:"ended_at,omitzero"` // zero while it's waiting or running
 }
 
+// NewOperationID returns a random ID for an operation.
+func NewOperationID() string { return strings.ReplaceAll(NewGUID(), "-", "")[:operationIDLength] }
+
+// IsOperationID reports whether NewOperationID could have returned id.
+func IsOperationID(id string) bool {
+	return len(id) == operationIDLength && strings.Trim(id, "0123456789abcdef") == ""
+}
+
+const operationIDLength = 12
+
 // An OperationKind says what an Operation does.
 type OperationKind string
 

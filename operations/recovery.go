@@ -74,7 +74,7 @@ func (k Recovery[T]) Adopt(r *Runner, spec Spec, state T) {
 	}
 	r.mu.Unlock()
 
-	spec.ID = NewID()
+	spec.ID = app.NewOperationID()
 	rec := record{Operation: spec.newRecord(app.Principal{}), Checkpoint: r.newCheckpoint(state)}
 	r.save(rec)
 	r.inherit(rec, false)

@@ -156,7 +156,7 @@ func (r *Runner) EndWith(ctx context.Context) {
 // another operation or to a release, the new one shares its claims. Unless Begin fails, the caller must call Op.Run or Op.End.
 func (r *Runner) Begin(ctx context.Context, spec Spec) (*Op, error) {
 	who := app.PrincipalFromContext(ctx)
-	spec.ID = cmp.Or(spec.ID, NewID())
+	spec.ID = cmp.Or(spec.ID, app.NewOperationID())
 	spec.Projects = slices.Compact(slices.Sorted(slices.Values(spec.Projects)))
 
 	o := r.newOp(ctx, spec, who)
@@ -211,9 +211,6 @@ func (r *Runner) Run(ctx context.Context, spec Spec, work func(context.Context) 
 	}
 	return o.Run(work)
 }
-
-// NewID returns a random ID for an operation.
-func NewID() string { return strings.ReplaceAll(app.NewGUID(), "-", "")[:12] }
 
 // parentOf returns the ID of the operation on whose behalf a new one works, or "".
 func parentOf(ctx context.Context, spec Spec) string {

@@ -254,6 +254,9 @@ func (c *Client) do(ctx context.Context, to api.Target, in any) (*http.Response,
 	if to.Method != http.MethodGet && to.Produces == api.JSONLines {
 		req.Header.Set(api.DetachHeader, "true")
 	}
+	if id, isChosen := ctx.Value(operationKey{}).(string); isChosen {
+		req.Header.Set(api.OperationHeader, id)
+	}
 
 	setPullCredentials(ctx, req)
 	resp, err := c.fence.send(c.http, req)

@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -56,7 +57,10 @@ func (c *Client) CancelOperation(ctx context.Context, id string) error {
 	return send(ctx, c, api.CancelOperation.At(id), nil)
 }
 
-type outputKey struct{}
+type (
+	outputKey    struct{}
+	operationKey struct{} // for the ID that a request chooses for its operation
+)
 
 // WithOutput returns a context whose operations pass each line of their output to print. A warning begins with "warning: ".
 func WithOutput(ctx context.Context, print func(line string)) context.Context {
@@ -142,6 +146,22 @@ func (c *Client) cancelOnceBegun(following context.Context, begun <-chan string)
 	if err := c.CancelOperation(ctx, id); err == nil || errors.Is(err, app.ErrConflict) {
 		<-ctx.Done()
 	}
+}
+
+// cancelAndReport cancels an operation that nothing follows, after ctx has ended, and prints what that has left.
+func (c *Client) cancelAndReport(ctx context.Context, id string) {
+	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), CancelPatience)
+	defer stop()
+
+	if err := c.CancelOperation(ctx, id); errors.Is(err, app.ErrNotFound) { // it never began
+		return
+	}
+	o, err := c.FollowOperation(ctx, id, func(app.Operation) {})
+	if err != nil {
+		printOutput(ctx, fmt.Sprintf("The operation may still be running: 'ltc operation show %s' follows it.", id))
+		return
+	}
+	printOutput(ctx, "The operation has ended: "+cmp.Or(o.Error, "it had already succeeded"))
 }
 
 // StopProject returns when all apps of a project have stopped.

@@ -33,7 +33,13 @@ func (c *Client) UploadDeploy(ctx context.Context, r api.DeployUpload, write fun
 func (c *Client) ImportVolume(ctx context.Context, r api.VolumeImport, write func(io.Writer) error) (app.VolumeProgress, error) {
 	name, own, _ := strings.Cut(r.Volume.String(), "/")
 	e := api.ImportVolume.At(name).With("volume", own).With("cell", r.Cell).With("replace", r.Replace)
-	return upload(ctx, c, e, write)
+
+	id := app.NewOperationID()
+	result, err := upload(context.WithValue(ctx, operationKey{}, id), c, e, write)
+	if err != nil && IsInterrupted(ctx) {
+		c.cancelAndReport(ctx, id)
+	}
+	return result, err
 }
 
 // ImportDatabase replaces the data in an app with a dump, which is nil for r.Undo, and returns the name under which the server keeps the

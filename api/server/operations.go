@@ -55,7 +55,7 @@ func longRunning[In, Out any](e api.Endpoint[In, Out], prepare func(*gin.Context
 			}
 		}
 
-		ctx, stop := s.operationContext(c)
+		ctx, stop := s.operationContext(c, isDetached(c))
 		defer stop()
 		op, err := s.beginOperation(ctx, c, w.Spec)
 		if err != nil {
@@ -86,10 +86,10 @@ func longRunning[In, Out any](e api.Endpoint[In, Out], prepare func(*gin.Context
 }
 
 // operationContext returns the context for a request's operation. It ends when the caller loses access or the server stops, and unless
-// the client has sent api.DetachHeader, when it disconnects.
-func (s *server) operationContext(c *gin.Context) (ctx context.Context, stop func()) {
+// outlastsClient is set, when the client disconnects.
+func (s *server) operationContext(c *gin.Context, outlastsClient bool) (ctx context.Context, stop func()) {
 	ctx = c.Request.Context()
-	if isDetached(c) {
+	if outlastsClient {
 		ctx = context.WithoutCancel(ctx)
 	}
 

@@ -50,12 +50,21 @@ func (s *server) importVolume(c *gin.Context) (app.VolumeProgress, error) {
 	}
 
 	r := api.VolumeImport{Volume: key, Cell: c.Query("cell"), Replace: boolQuery(c, "replace")}
+	id := c.GetHeader(api.OperationHeader)
+	if _, isUsed := s.cfg.Operations.Get(id); isUsed || (id != "" && !app.IsOperationID(id)) {
+		return app.VolumeProgress{}, app.Invalid("%.40q can't be the ID of the operation: choose 12 random hexadecimal digits", id)
+	}
+
 	body := archiveOf(c)
-	return inTurn(c, &s.limits.imports, func(ctx context.Context) (result app.VolumeProgress, err error) {
+	return inTurn(c, &s.limits.imports, func(context.Context) (result app.VolumeProgress, err error) {
+		ctx, stop := s.operationContext(c, id != "") // while the archive is arriving, a lost connection still fails the read
+		defer stop()
+
 		spec := onVolumeKeys(app.OperationImport, key)
+		spec.ID = id
 		spec.ClaimsNothing = !r.Replace
 		spec.ClaimsLate = true
-		op, err := s.beginOperation(ctx, c, spec) // it needs its client, from which the archive is still arriving
+		op, err := s.beginOperation(ctx, c, spec)
 		if err != nil {
 			return result, err
 		}

@@ -243,7 +243,7 @@ func (r *Runner) user(name, id string) (app.Principal, error) {
 func newDeploy(req Request) app.Deploy {
 	subject, _, _ := strings.Cut(req.Subject, "\n")
 	return app.Deploy{
-		ID:         operations.NewID(),
+		ID:         app.NewOperationID(),
 		Project:    req.Project,
 		Name:       cmp.Or(req.Name, req.Project),
 		Trigger:    req.Trigger,

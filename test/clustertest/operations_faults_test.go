@@ -190,7 +190,6 @@ func (c *faultShop) judge(kind interruptible, attempt trial, fault string, o app
 
 	hasSucceeded := o.State == app.OperationSucceeded
 	mayBePartial := kind.goesForward && fault == "Ctrl-C"
-	needsClient := kind.kind == app.OperationImport
 	isSpare := func(v app.VolumeStatus) bool { return v.State == app.VolumeSpare }
 	switch {
 	case o.ID != "" && !o.Ended():
@@ -199,7 +198,7 @@ func (c *faultShop) judge(kind interruptible, attempt trial, fault string, o app
 		return "it isn't done"
 	case !hasSucceeded && !isUndone && !mayBePartial:
 		return "it isn't undone"
-	case o.ID != "" && !hasSucceeded && fault == "lost client" && !needsClient:
+	case o.ID != "" && !hasSucceeded && fault == "lost client":
 		return "it should have gone on"
 	case slices.ContainsFunc(must(c.Volumes(c.t.Context()))(c.t), isSpare):
 		return "it has left a spare"
