@@ -6,7 +6,8 @@ import (
 	"lattice/app"
 )
 
-// OperationHeader is in the response of a request that runs an operation, and has the operation's ID.
+// OperationHeader is in the response of a request that runs an operation, and has the operation's ID. An upload, whose response only
+// comes at its end, has it in the request.
 const OperationHeader = "Lattice-Operation"
 
 // DetachHeader, with the value true, says that a client cancels operations by their IDs, and knows OutputLine. Without it, an operation

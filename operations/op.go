@@ -45,6 +45,8 @@ type Op struct {
 	checkpoint *checkpoint // replaced, and never modified
 }
 
+var errInternal = errors.New("an internal error has ended it: please report this bug")
+
 type opKey struct{}
 
 // FromContext returns the operation whose work ctx belongs to, or nil.
@@ -151,7 +153,7 @@ func excerpt(text string, maxBytes int) string {
 
 // Run waits for the operation's claims, calls work with its context, and ends it. It returns the result of End.
 func (o *Op) Run(work func(context.Context) error) error {
-	defer o.End(errors.New("an internal error has ended it: please report this bug")) // after a panic, the claims must not stay
+	defer o.End(errInternal) // after a panic, the claims must not stay
 
 	if !o.spec.ClaimsLate {
 		if _, err := o.Claim(o.ctx); err != nil {

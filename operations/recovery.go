@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -182,7 +183,14 @@ func (r *Runner) Serve(ctx context.Context) {
 	}
 }
 
-func (r *Runner) settle(ctx context.Context, rec record) error {
+func (r *Runner) settle(ctx context.Context, rec record) (err error) {
+	defer func() {
+		if bug := recover(); bug != nil { // otherwise every leader would crash at its start
+			r.cfg.Log.Error("can't settle an operation", "operation", rec.ID, "panic", bug, "stack", string(debug.Stack()))
+			err = errInternal
+		}
+	}()
+
 	r.mu.Lock()
 	settle := r.settlers[rec.Kind]
 	r.mu.Unlock()

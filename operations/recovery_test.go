@@ -233,3 +233,13 @@ func TestEndIsStoredBeforeTheNextDeploy(t *testing.T) {
 		newBench(t, b.survivor()).expect(removal, app.OperationSucceeded)
 	})
 }
+
+func TestPanicInARecoveryEndsOnlyItsOperation(t *testing.T) {
+	inVirtualTime(t, func(b *bench) {
+		removal := b.halfway(app.OperationRemoval)
+		next := newBench(b.t, b.survivor())
+		next.serve(func(context.Context, string) error { panic("bug") })
+		next.expect(removal, app.OperationInterrupted)
+		next.expect(next.start(ann, app.OperationDeploy, "shop"), app.OperationRunning)
+	})
+}

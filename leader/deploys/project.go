@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"lattice/api"
 	"lattice/app"
@@ -13,6 +14,7 @@ import (
 	"lattice/apply/control"
 	"lattice/apply/execute"
 	"lattice/apply/inspect"
+	"lattice/internal/backoff"
 	"lattice/operations"
 )
 
@@ -23,13 +25,15 @@ func (r *Runner) ProjectContents(ctx context.Context, project string) (api.Proje
 	return r.onProject(ctx, project, func(context.Context, *apply.Env, inspect.ProjectContents) error { return nil })
 }
 
-// projectRecovery finishes a stop, a start or a removal by running it again. Its state has the IDs of the volumes that a removal deletes.
-var projectRecovery = operations.Recovery[[]string]{Kinds: []app.OperationKind{app.OperationStop, app.OperationStart, app.OperationRemoval}}
+// projectRecovery finishes a stop, a start or a removal by running it again. Its state has what a removal removes.
+var projectRecovery = operations.Recovery[api.ProjectContents]{
+	Kinds: []app.OperationKind{app.OperationStop, app.OperationStart, app.OperationRemoval},
+}
 
 // StopProject implements server.ProjectLifecycle.
 func (r *Runner) StopProject(ctx context.Context, project string) (api.ProjectContents, error) {
 	return r.onProject(ctx, project, func(ctx context.Context, e *apply.Env, p inspect.ProjectContents) error {
-		projectRecovery.Checkpoint(ctx, nil)
+		projectRecovery.Checkpoint(ctx, api.ProjectContents{})
 		return control.StopAll(ctx, e, p)
 	})
 }
@@ -37,7 +41,7 @@ func (r *Runner) StopProject(ctx context.Context, project string) (api.ProjectCo
 // StartProject implements server.ProjectLifecycle.
 func (r *Runner) StartProject(ctx context.Context, project string) (api.ProjectContents, error) {
 	return r.onProject(ctx, project, func(ctx context.Context, e *apply.Env, p inspect.ProjectContents) error {
-		projectRecovery.Checkpoint(ctx, nil)
+		projectRecovery.Checkpoint(ctx, api.ProjectContents{})
 		return execute.StartAll(ctx, e, p)
 	})
 }
@@ -51,41 +55,65 @@ func (r *Runner) RemoveProject(ctx context.Context, project string, volumes []st
 
 	return r.onProject(ctx, project, func(ctx context.Context, e *apply.Env, p inspect.ProjectContents) error {
 		p.Volumes = slices.DeleteFunc(p.Volumes, func(v app.VolumeStatus) bool { return !slices.Contains(volumes, v.ID) })
-		var chosen []string // unlike the request's list, it's limited by what the project has
-		for _, v := range p.Volumes {
-			chosen = append(chosen, v.ID)
-		}
-
-		projectRecovery.Checkpoint(ctx, chosen)
+		projectRecovery.Checkpoint(ctx, namesIn(p))
 		return control.RemoveAll(ctx, e, p, len(p.Volumes) > 0)
 	})
 }
 
-// finishOnProject is the settler of projectRecovery. It has the rights that the operation's user has now.
-func (r *Runner) finishOnProject(ctx context.Context, o app.Operation, volumes []string) error {
-	if err := r.repeatOnProject(ctx, o, volumes); err != nil {
+// finishRemoval removes what is left of the contents that a removal has begun with, and nothing that was created since.
+func (r *Runner) finishRemoval(ctx context.Context, project string, listed api.ProjectContents) (api.ProjectContents, error) {
+	return r.onProject(ctx, project, func(ctx context.Context, e *apply.Env, p inspect.ProjectContents) error {
+		p.Apps = slices.DeleteFunc(p.Apps, func(s app.Status) bool { return !slices.Contains(listed.Apps, s.App.Name) })
+		p.Schedules = slices.DeleteFunc(p.Schedules, func(s app.Schedule) bool { return !slices.Contains(listed.Schedules, s.Name) })
+		p.Tasks = slices.DeleteFunc(p.Tasks, func(t app.Task) bool { return !slices.Contains(listed.Tasks, t.Name) })
+		p.Volumes = slices.DeleteFunc(p.Volumes, func(v app.VolumeStatus) bool { return listed.Volumes[v.ID] == "" })
+		if p.Repository != listed.Repository {
+			p.Repository = ""
+		}
+		return control.RemoveAll(ctx, e, p, len(p.Volumes) > 0)
+	})
+}
+
+// finishOnProject is the settler of projectRecovery.
+func (r *Runner) finishOnProject(ctx context.Context, o app.Operation, listed api.ProjectContents) error {
+	if err := r.repeatOnProject(ctx, o, listed); err != nil {
 		return fmt.Errorf("it wasn't finished ('ltc list --project %s' shows what is left): %w", o.Projects[0], err)
 	}
 	return nil
 }
 
-func (r *Runner) repeatOnProject(ctx context.Context, o app.Operation, volumes []string) error {
-	who, err := r.user(o.User, o.UserID)
+// repeatOnProject runs o again, for as long as its user may.
+func (r *Runner) repeatOnProject(ctx context.Context, o app.Operation, listed api.ProjectContents) error {
+	project := o.Projects[0]
+	editor := func() (app.Principal, error) {
+		who, err := r.user(o.User, o.UserID)
+		if err != nil {
+			return who, err
+		}
+		return who, who.CheckEdit(project)
+	}
+	who, err := editor()
 	if err != nil {
 		return err
 	}
-	if err := who.CheckEdit(o.Projects[0]); err != nil {
-		return err
-	}
 
-	ctx = app.WithPrincipal(ctx, who)
+	ctx, cancel := context.WithCancelCause(app.WithPrincipal(ctx, who))
+	defer cancel(nil)
+	go func() {
+		for backoff.Sleep(ctx, 100*time.Millisecond) {
+			if _, err := editor(); err != nil {
+				cancel(err)
+			}
+		}
+	}()
+
 	switch o.Kind {
 	case app.OperationStop:
-		_, err = r.StopProject(ctx, o.Projects[0])
+		_, err = r.StopProject(ctx, project)
 	case app.OperationStart:
-		_, err = r.StartProject(ctx, o.Projects[0])
+		_, err = r.StartProject(ctx, project)
 	default:
-		_, err = r.RemoveProject(ctx, o.Projects[0], volumes)
+		_, err = r.finishRemoval(ctx, project, listed)
 	}
 	return err
 }

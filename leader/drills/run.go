@@ -26,8 +26,8 @@ const (
 	removalTimeout = 2 * time.Minute
 )
 
-// recovery removes the fork of a drill whose leader has stopped.
-var recovery = operations.Recovery[struct{}]{Kinds: []app.OperationKind{app.OperationDrill}}
+// recovery removes the fork of a drill whose leader has stopped. Its state says whether the drill was recorded as passed.
+var recovery = operations.Recovery[bool]{Kinds: []app.OperationKind{app.OperationDrill}}
 
 // An attempt is a scheduled drill that has begun. If it isn't recorded, it stays due.
 type attempt struct{ dueAt, began time.Time }
@@ -80,10 +80,13 @@ func (s *Set) runScheduled(ctx context.Context, project string) error {
 }
 
 // cleanUp is the settler of recovery.
-func (s *Set) cleanUp(ctx context.Context, o app.Operation, _ struct{}) error {
+func (s *Set) cleanUp(ctx context.Context, o app.Operation, hasPassed bool) error {
 	ctx = app.WithPrincipal(operations.ForUndo(ctx), app.System())
 	s.awaitRemoval(ctx, s.removeForks(ctx, o.Projects[0], "because it was interrupted"))
-	return errors.New("its fork was removed, so it has proved nothing: run it again")
+	if hasPassed {
+		return nil
+	}
+	return errors.New("it has proved nothing: run it again")
 }
 
 // rightsOf returns the rights of those who can change the settings of d.
@@ -129,7 +132,7 @@ func (s *Set) RunNow(ctx context.Context, project string, progress func(string))
 func (s *Set) run(ctx context.Context, who app.Principal, d app.Drill, progress func(string)) (result, error) {
 	ctx = app.WithPrincipal(ctx, who)
 	s.awaitRemoval(ctx, s.removeForks(ctx, d.Project, "to make room for the next drill"))
-	recovery.Checkpoint(ctx, struct{}{})
+	recovery.Checkpoint(ctx, false)
 	r := s.try(ctx, d, progress)
 	if ctx.Err() != nil {
 		s.removeForks(context.WithoutCancel(ctx), d.Project, "because it was interrupted")
@@ -144,6 +147,7 @@ func (s *Set) run(ctx context.Context, who app.Principal, d app.Drill, progress 
 	})
 
 	if r.failure == "" {
+		recovery.Checkpoint(ctx, err == nil)
 		progress("Removing the fork")
 		s.awaitRemoval(ctx, s.removeForks(ctx, d.Project, "because it had passed"))
 	} else if r.fork.Name != "" {

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"lattice/app"
 	"lattice/operations"
@@ -19,8 +20,8 @@ import (
 type Goal struct {
 	ID    string        `json:"id"` // required
 	Key   app.VolumeKey `json:"key,omitzero"`
-	Cell  string        `json:"cell,omitempty"`
-	Epoch uint64        `json:"epoch,omitempty"`
+	Cell  string        `json:"cell,omitempty"`  // required for a new volume
+	Epoch uint64        `json:"epoch,omitempty"` // at least
 	Base  string        `json:"base,omitempty"`
 
 	IsNew    bool   `json:"new,omitempty"`      // the operation makes the volume, which is a spare until it is recorded
@@ -38,7 +39,12 @@ func Expect(ctx context.Context, goals ...Goal) { recovery.Checkpoint(ctx, goals
 func Register(r *operations.Runner, controller *volumes.Controller) {
 	recovery.Register(r, func(ctx context.Context, _ app.Operation, goals []Goal) error {
 		ctx = app.WithPrincipal(operations.ForUndo(ctx), app.System())
-		v := judge(goals, controller.List())
+		if v := judge(goals, controller.List(), nil); len(v.reached) == len(goals) {
+			return nil
+		}
+
+		heard := awaitReports(ctx, controller, cellsOf(goals, controller.List()))
+		v := judge(goals, controller.List(), heard)
 		if len(v.reached) == len(goals) {
 			return nil
 		}
@@ -52,9 +58,33 @@ func Register(r *operations.Runner, controller *volumes.Controller) {
 	})
 }
 
+// reportTimeout is how long a cell may take to come back, for example from the power cut that has stopped the leader.
+const reportTimeout = 2 * time.Minute
+
+// awaitReports returns the cells that have listed their volumes within reportTimeout.
+func awaitReports(ctx context.Context, controller *volumes.Controller, cells []string) (heard []string) {
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	return slices.DeleteFunc(cells, func(cell string) bool { return controller.WaitReport(ctx, cell) != nil })
+}
+
+// cellsOf returns the cells of the new volumes and of their originals.
+func cellsOf(goals []Goal, all []app.VolumeStatus) (cells []string) {
+	for _, g := range goals {
+		if g.IsNew {
+			cells = append(cells, g.Cell)
+		}
+		if i := slices.IndexFunc(all, Goal{ID: g.Original}.isReachedBy); i >= 0 {
+			cells = append(cells, all[i].Cell)
+		}
+	}
+	return cells
+}
+
 // A verdict says what has become of an operation's goals.
 type verdict struct {
 	reached []string // the names of the volumes
+	unheard []string // the cells that may have a new volume
 
 	// These are the spares that the operation has made.
 	discard []app.VolumeStatus
@@ -65,12 +95,13 @@ func (g Goal) isReachedBy(v app.VolumeStatus) bool {
 	isRecorded := v.State != app.VolumeSpare && !v.Removing
 	hasKey := g.Key == app.VolumeKey{} || g.Key == v.VolumeKey
 	hasCell := g.Cell == "" || g.Cell == v.Cell
-	hasEpoch := (g.Epoch == 0 || g.Epoch == v.Epoch) && (g.Base == "" || g.Base == v.Base)
+	hasEpoch := v.Epoch >= g.Epoch && (g.Base == "" || g.Base == v.Base)
 	return g.ID == v.ID && isRecorded && hasKey && hasCell && hasEpoch
 }
 
-// judge compares goals with all volumes of the cluster. A spare stays if it may be the only copy within reach.
-func judge(goals []Goal, all []app.VolumeStatus) (v verdict) {
+// judge compares goals with all volumes of the cluster. heard are the cells that have listed theirs. A spare stays unless its
+// original is known to be intact, because the leader may have died with the machine that the volume was leaving.
+func judge(goals []Goal, all []app.VolumeStatus, heard []string) (v verdict) {
 	for _, g := range goals {
 		if i := slices.IndexFunc(all, g.isReachedBy); i >= 0 {
 			v.reached = append(v.reached, all[i].VolumeKey.String())
@@ -79,10 +110,13 @@ func judge(goals []Goal, all []app.VolumeStatus) (v verdict) {
 
 		i := slices.IndexFunc(all, func(s app.VolumeStatus) bool { return s.ID == g.ID && s.State == app.VolumeSpare })
 		isIntactOriginal := func(o app.VolumeStatus) bool {
-			return Goal{ID: g.Original}.isReachedBy(o) && !o.IsLost() && !o.CellUnavailable
+			return Goal{ID: g.Original}.isReachedBy(o) && !o.IsLost() && slices.Contains(heard, o.Cell)
 		}
 		switch {
-		case i < 0 || !g.IsNew:
+		case !g.IsNew:
+		case i < 0 && !slices.Contains(heard, g.Cell) && !slices.Contains(v.unheard, g.Cell):
+			v.unheard = append(v.unheard, g.Cell)
+		case i < 0:
 		case g.Original == "" || slices.ContainsFunc(all, isIntactOriginal):
 			v.discard = append(v.discard, all[i])
 		default:
@@ -98,8 +132,11 @@ func (v verdict) failure() error {
 	if len(v.reached) > 0 { // the brain records a volume that a cell reports, unless its name is taken
 		text = fmt.Sprintf("only %s had arrived: run the command again", strings.Join(v.reached, ", "))
 	}
+	for _, cell := range v.unheard {
+		text += fmt.Sprintf("\nCell %s doesn't answer, and may have a copy that had arrived: see 'ltc volumes' when it's back", cell)
+	}
 	for _, spare := range v.keep {
-		text += fmt.Sprintf("\nIts copy of %s is left on cell %s as a spare: 'ltc volume remove %s' deletes it",
+		text += fmt.Sprintf("\nIts copy of %s is left on cell %s as a spare: if you don't need it, 'ltc volume remove %s' deletes it",
 			spare.VolumeKey, spare.Cell, spare.ID)
 	}
 	return errors.New(text)

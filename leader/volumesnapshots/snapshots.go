@@ -321,7 +321,7 @@ func (k *Keeper) CloneSnapshot(ctx context.Context, id, name string, key app.Vol
 	}
 	defer unreserve()
 
-	volumechanges.Expect(ctx, volumechanges.Goal{ID: made.ID, IsNew: true})
+	volumechanges.Expect(ctx, volumechanges.Goal{ID: made.ID, Cell: made.Cell, IsNew: true})
 	_, err = k.order(ctx, []app.StoredVolume{v}, sessions.SnapshotOrder{
 		Action:   sessions.CloneSnapshot,
 		Snapshot: app.Snapshot{Name: name},

@@ -40,7 +40,7 @@ func (vc Copier) PlanFailover(id, cell string) (app.VolumeFailover, error) {
 // FailOver implements server.VolumeFailovers.
 func (vc Copier) FailOver(ctx context.Context, id string, r app.VolumeFailoverRequest) (app.VolumeFailover, error) {
 	if v, err := vc.volumes.Find(id, app.VolumeKey{}); err == nil { // otherwise the failover says what is wrong
-		volumechanges.Expect(ctx, volumechanges.Goal{ID: id, Epoch: v.Epoch + 1})
+		volumechanges.Expect(ctx, volumechanges.Goal{ID: id, Cell: r.Cell, Epoch: v.Epoch + 1})
 	}
 	return vc.volumes.FailOver(ctx, id, r)
 }

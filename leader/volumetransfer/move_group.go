@@ -92,7 +92,7 @@ func (vc Copier) move(ctx context.Context, m *volumes.Move, cell string, progres
 		goals = append(goals, volumechanges.Goal{ID: v.ID, Cell: cell})
 	}
 	for _, e := range next {
-		goals = append(goals, volumechanges.Goal{ID: e.Replacement, IsNew: true, Original: e.Volume.ID})
+		goals = append(goals, volumechanges.Goal{ID: e.Replacement, Cell: cell, IsNew: true, Original: e.Volume.ID})
 	}
 	volumechanges.Expect(ctx, goals...)
 

@@ -97,6 +97,17 @@ func asNewVolume(v app.StoredVolume) app.StoredVolume {
 	return v
 }
 
+// WaitReport waits until a cell is alive, and has listed its volumes in this term.
+func (vc *Controller) WaitReport(ctx context.Context, cell string) error {
+	return vc.await(ctx, func() string {
+		view := vc.state.view()
+		if view.Cells[cell].State != app.CellAlive || view.Reports[cell].Volumes == nil {
+			return "cell " + cell + " hasn't reported its volumes"
+		}
+		return ""
+	})
+}
+
 // WaitEpoch waits until the primaries of volumes have begun their current epochs. If ctx ends first, the error gives
 // the reason for the delay, and the primaries keep trying.
 func (vc *Controller) WaitEpoch(ctx context.Context, ids ...string) error {

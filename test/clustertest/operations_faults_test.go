@@ -82,6 +82,23 @@ func TestNewLeaderFinishesARemoval(t *testing.T) {
 	})
 }
 
+func TestResumedRemovalEndsWithItsUser(t *testing.T) {
+	clustertest.Virtual(t, func(t *testing.T) {
+		c := newFaultShop(t, false)
+		editor := addUser(t, c.Cluster, "editor", "shop")
+		request := api.ProjectRemoval{Volumes: []string{c.volume().ID}}
+		go editor.RemoveProject(t.Context(), "shop", request) // the power cut ends it
+		time.Sleep(time.Second)
+
+		c.Brain.PowerOff()
+		c.Brain.Start()
+		time.Sleep(time.Second)
+		check(t, onlyError(c.RemoveUser(t.Context(), must(c.Operations(t.Context()))(t)[0].User)))
+		time.Sleep(time.Minute)
+		findVolume(t, c.Cluster, faultVolume)
+	})
+}
+
 func TestRestoredBrainResumesNoRemoval(t *testing.T) {
 	clustertest.Virtual(t, func(t *testing.T) {
 		c := newFaultShop(t, false)
@@ -194,6 +211,8 @@ func (c *faultShop) judge(kind interruptible, attempt trial, fault string, o app
 	switch {
 	case o.ID != "" && !o.Ended():
 		return "it should have ended"
+	case strings.Contains(o.Error, "doesn't answer"):
+		return "all cells are up"
 	case hasSucceeded && !isDone:
 		return "it isn't done"
 	case !hasSucceeded && !isUndone && !mayBePartial:
