@@ -2921,6 +2921,10 @@ paths:
           in: query
           description: NAME/INDEX, for the volume of an app's instance.
           schema: {type: string}
+        - name: Lattice-Operation
+          in: header
+          description: A random ID of 12 hexadecimal digits, by which the client can cancel the operation. With it, the import goes on if the connection is lost after the archive has arrived.
+          schema: {type: string}
       requestBody:
         required: true
         content:

@@ -142,6 +142,7 @@ func (r *Runner) onProject(ctx context.Context, project string, do projectAction
 
 	var p inspect.ProjectContents
 	err := r.cfg.WithEngine(r.term, app.PrincipalFromContext(ctx), func(e *apply.Env) (err error) {
+		e.Unattended = true // the next leader may go on, and otherwise the error says what is left
 		e.Progress = projectProgress{op: operations.FromContext(ctx)}
 		if p, err = inspect.Project(ctx, e, project); err != nil {
 			return err

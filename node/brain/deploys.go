@@ -10,6 +10,7 @@ import (
 
 	"lattice/app"
 	"lattice/apply"
+	"lattice/internal/backoff"
 	"lattice/leader/deploys"
 )
 
@@ -79,14 +80,22 @@ func (l *leader) serveDeploys(ctx context.Context, api http.Handler) (stop func(
 		l.deploys.Serve(ctx, api)
 	})
 	serving.Go(func() { l.forks.Serve(ctx, api) })
-	serving.Go(func() {
-		select {
-		case <-l.routesReady: // the cells have reported their instances and volumes
-			l.operations.Serve(ctx)
-		case <-ctx.Done():
-		}
-	})
+	serving.Go(func() { l.settleOperations(ctx) })
 	return func() { unwatch(); cancel(); serving.Wait() }
+}
+
+// settleOperations finishes or undoes interrupted operations once the cells have had time to report, until ctx ends. The routes don't wait
+// for a cell whose instances are only stopping, and a resumed stop would take those for gone.
+func (l *leader) settleOperations(ctx context.Context) {
+	if !backoff.Sleep(ctx, missingCellTimeout) {
+		return
+	}
+
+	select {
+	case <-l.routesReady:
+		l.operations.Serve(ctx)
+	case <-ctx.Done():
+	}
 }
 
 // cancelBuildsOfDeploys cancels the builds that the deploys of an earlier term have left. Nobody would use their images, and the next

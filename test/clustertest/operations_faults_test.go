@@ -93,7 +93,7 @@ func TestResumedRemovalEndsWithItsUser(t *testing.T) {
 		c.Brain.PowerOff()
 		c.Brain.Start()
 		time.Sleep(time.Second)
-		check(t, onlyError(c.RemoveUser(t.Context(), must(c.Operations(t.Context()))(t)[0].User)))
+		check(t, c.RemoveUser(t.Context(), must(c.Operations(t.Context()))(t)[0].User))
 		time.Sleep(time.Minute)
 		findVolume(t, c.Cluster, faultVolume)
 	})
