@@ -8816,7 +8816,7 @@ components:
           type: object
           additionalProperties: {type: string, examples: [10.0.0.7]}
     Converting:
-      description: Converting records that a helper task has begun to copy a directory into a volume, or back. The zero value means that none has.
+      description: Converting records that a helper task has begun to copy a directory into a volume. The zero value means that none has.
       type: object
       required: [path]
       properties:
@@ -8824,19 +8824,13 @@ components:
           description: the directory on the volume's cell.
           type: string
         to_volume:
-          description: 'false: from the volume to the directory.'
+          description: 'false: an earlier version has begun to copy the volume into the directory.'
           type: boolean
         writer:
           description: 'an app or task that may have written to the source since; empty: none.'
           type: string
-        moved:
-          description: the volume is being removed, because the directory has its data.
-          type: boolean
         name:
-          description: '`name` is as in DirectoryUse, such as ./data. It is empty for a directory of the host.'
-          type: string
-        project_directory:
-          description: what `name` is relative to.
+          description: '`name` is only set without `to_volume`. It is as in DirectoryUse, such as ./data, and empty for a directory of the host.'
           type: string
     CopyStatus:
       description: A CopyStatus is the state of a copy of a volume.
@@ -9553,7 +9547,7 @@ components:
           description: '`moved_from` is the `App.applied_from` of the deploy that moved a mounted file into the volume, or empty for other copies.'
           type: string
         former_volume:
-          description: '`former_volume` is the Source of the shared volume whose data was moved into the directory, or empty.'
+          description: '`former_volume` is the Source of the shared volume whose data an earlier version has moved into the directory, or empty.'
           type: string
     DiskFault:
       description: A DiskFault says that a cell can't write to the disk with its volumes. The zero value means that no fault is known.

@@ -201,16 +201,14 @@ func ConversionAdvice(program, project string) string {
 	return fmt.Sprintf("run '%s compose --project %s up -d --directories volume' in the project's directory", program, project)
 }
 
-// Converting records that a helper task has begun to copy a directory into a volume, or back. The zero value means that none has.
+// Converting records that a helper task has begun to copy a directory into a volume. The zero value means that none has.
 type Converting struct {
 	Path     string `json:"path"`                // the directory on the volume's cell
-	ToVolume bool   `json:"to_volume,omitempty"` // false: from the volume to the directory
+	ToVolume bool   `json:"to_volume,omitempty"` // false: an earlier version has begun to copy the volume into the directory
 	Writer   string `json:"writer,omitempty"`    // an app or task that may have written to the source since; empty: none
-	Moved    bool   `json:"moved,omitempty"`     // the volume is being removed, because the directory has its data
 
-	// Name is as in DirectoryUse, such as ./data. It is empty for a directory of the host.
+	// Name is only set without ToVolume. It is as in DirectoryUse, such as ./data, and empty for a directory of the host.
 	Name string `json:"name,omitempty"`
-	Dir  string `json:"project_directory,omitempty"` // what Name is relative to
 }
 
 // WrittenByRestore is the Converting.Writer of a volume that was restored during its conversion.
@@ -230,13 +228,6 @@ func (t *Task) Converts() (key VolumeKey, c Converting, ok bool) {
 		directory, volume = volume, directory
 	}
 	c = Converting{Path: directory.Source, ToVolume: directory.ReadOnly}
-	if directory.IsGranted() {
-		c.Name = directory.nameInProject()
-		c.Dir = directory.Grant.Dir
-	}
-	if directory.IsGranted() && volume.Subpath == SingleFileDir { // the last argument names the file
-		c.Name += "/" + t.App.Command[len(t.App.Command)-1]
-	}
 	return volume.Key(t.Name, 0), c, directory.IsHostPath() && volume.IsNamed()
 }
 
@@ -247,7 +238,7 @@ func (v StoredVolume) IsConverting() bool {
 	return v.Converting.Path != "" && !isAdopted && !v.Removing
 }
 
-// IsMovingToDirectory reports whether v's data is being copied into a directory, or such a copy was interrupted.
+// IsMovingToDirectory reports whether an earlier version has left a copy of v's data into a directory unfinished.
 func (v StoredVolume) IsMovingToDirectory() bool { return v.IsConverting() && !v.Converting.ToVolume }
 
 // HasRestoredData reports whether a restore has replaced the copy that v was getting from a directory. Unlike that copy, the
@@ -256,13 +247,10 @@ func (v StoredVolume) HasRestoredData() bool {
 	return v.Converting.ToVolume && v.Converting.Writer == WrittenByRestore
 }
 
-// SourceIsWrittenBy reports whether the app or task a can write to what v's conversion copies. Other projects don't count for a
-// directory, because they may have the same path on another machine.
+// SourceIsWrittenBy reports whether the app or task a can write to the directory that v's conversion copies. Other projects don't
+// count, because they may have the same path on another machine.
 func (v StoredVolume) SourceIsWrittenBy(a *App) bool {
-	return slices.ContainsFunc(a.WrittenData(0), func(d Data) bool {
-		if !v.Converting.ToVolume {
-			return d.Kind == DataVolume && v.Is(d.Volume)
-		}
+	return v.Converting.ToVolume && slices.ContainsFunc(a.WrittenData(0), func(d Data) bool {
 		isOwnProject := v.Is(Volume{Source: v.Name, Shared: true}.Key(a.Name, 0))
 		isWholeMachine := d.Path == "/" // such a service monitors the machine, and isn't stopped
 		return isOwnProject && !isWholeMachine && d.Overlaps(Data{Kind: DataHostPath, Path: v.Converting.Path})

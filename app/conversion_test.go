@@ -91,25 +91,21 @@ func FuzzConversion(f *testing.F) {
 func TestWhoDisturbsAConversion(t *testing.T) {
 	volume := app.Volume{Source: "data", Shared: true}
 	for _, c := range []struct {
-		toVolume bool
-		name     string
-		mount    app.Volume
-		want     bool
+		name  string
+		mount app.Volume
+		want  bool
 	}{
-		{true, "db.shop", app.Volume{Source: "/srv/db"}, true},
-		{true, "db.shop", app.Volume{Source: "/srv"}, true},
-		{true, "db.shop", app.Volume{Source: "/srv/db/wal"}, true},
-		{true, "db.shop", app.Volume{Source: "/srv/db2"}, false},
-		{true, "db.shop", app.Volume{Source: "/srv/db", ReadOnly: true}, false},
-		{true, "db.other", app.Volume{Source: "/srv/db"}, false},
-		{true, "db.shop", volume, false},
-		{false, "db.shop", volume, true},
-		{false, "db.other", volume, false},
-		{false, "db.shop", app.Volume{Source: "/srv/db"}, false},
+		{"db.shop", app.Volume{Source: "/srv/db"}, true},
+		{"db.shop", app.Volume{Source: "/srv"}, true},
+		{"db.shop", app.Volume{Source: "/srv/db/wal"}, true},
+		{"db.shop", app.Volume{Source: "/srv/db2"}, false},
+		{"db.shop", app.Volume{Source: "/srv/db", ReadOnly: true}, false},
+		{"db.other", app.Volume{Source: "/srv/db"}, false},
+		{"db.shop", volume, false},
 	} {
 		helper := app.Task{Name: "switch.shop"}
 		helper.App.Command = []string{app.HelperProgram}
-		helper.App.Volumes = []app.Volume{volume, {Source: "/srv/db", ReadOnly: c.toVolume}}
+		helper.App.Volumes = []app.Volume{volume, {Source: "/srv/db", ReadOnly: true}}
 		key, converting, ok := helper.Converts()
 		v := app.StoredVolume{VolumeKey: key, Converting: converting}
 		if !ok || !v.IsConverting() {
@@ -127,11 +123,8 @@ func TestMovedVolumeIsNotCreatedAgain(t *testing.T) {
 	copied := app.App{Name: "db.shop"}
 	copied.AppliedFrom = "laptop:/shop"
 	copied.Volumes = []app.Volume{{Source: "data", Shared: true, Path: "/data", CopyOf: "./data"}}
-	v := app.StoredVolume{
-		VolumeKey: copied.Volumes[0].Key(copied.Name, 0), Cell: "a", Converting: app.Converting{Name: "./data", Dir: "/shop"},
-	}
 	before := copied.DirectoryUses()
-	moved := app.RecordMove(before, "shop", v)
+	moved := append(slices.Clip(before), app.DirectoryUse{Name: "./data", Cell: "a", Dir: "/shop", FormerVolume: "data"})
 
 	isRemoved := func(app.VolumeKey) bool { return false }
 	isRestored := func(app.VolumeKey) bool { return true }
@@ -155,14 +148,13 @@ func TestMovedVolumeIsNotCreatedAgain(t *testing.T) {
 		records   []app.DirectoryUse
 		refused   bool
 	}{
-		"before the move":           {copied, copied, before, false},
-		"after the move":            {copied, copied, moved, true},
-		"a task of the service":     {named, copied, moved, true},
-		"stopped once more":         {copied, copied, app.RecordDirectories(moved, &copied, &copied), true},
-		"without the volume":        {app.App{Name: "db.shop"}, copied, moved, false},
-		"a named volume, later":     {named, named, moved, false},
-		"copied again, later":       {copied, copied, app.RecordDirectories(moved, &app.App{}, &copied), false},
-		"a move in another project": {copied, copied, app.RecordMove(before, "other", v), false},
+		"before the move":       {copied, copied, before, false},
+		"after the move":        {copied, copied, moved, true},
+		"a task of the service": {named, copied, moved, true},
+		"stopped once more":     {copied, copied, app.RecordDirectories(moved, &copied, &copied), true},
+		"without the volume":    {app.App{Name: "db.shop"}, copied, moved, false},
+		"a named volume, later": {named, named, moved, false},
+		"copied again, later":   {copied, copied, app.RecordDirectories(moved, &app.App{}, &copied), false},
 	} {
 		err := app.CheckMoves(&c.a, c.records, map[string]app.App{c.stored.Name: c.stored}, isRemoved)
 		if (err != nil) != c.refused {

@@ -29,7 +29,7 @@ type DirectoryUse struct {
 	// copies.
 	MovedFrom string `json:"moved_from,omitempty"`
 
-	// FormerVolume is the Source of the shared volume whose data was moved into the directory, or empty.
+	// FormerVolume is the Source of the shared volume whose data an earlier version has moved into the directory, or empty.
 	FormerVolume string `json:"former_volume,omitempty"`
 }
 
@@ -134,37 +134,9 @@ func RecordDirectories(records []DirectoryUse, before, after *App) []DirectoryUs
 	return result[max(0, len(result)-maxDirectoryUses):]
 }
 
-// RecordMove returns a project's records after the data of v has been moved into a directory; see Converting.Moved. The
-// services only get the directory afterwards, and that deploy may be interrupted. records is not modified.
-func RecordMove(records []DirectoryUse, project string, v StoredVolume) []DirectoryUse {
-	if v.Converting.Dir == "" { // host paths have no records
-		return records
-	}
-
-	for _, old := range slices.Backward(records) {
-		if old.IsMounted() || !v.Is(old.Mount().Key(JoinName("app", project), 0)) {
-			continue
-		}
-
-		moved := DirectoryUse{
-			Name:         v.Converting.Name,
-			File:         old.File,
-			Set:          old.Set,
-			Cell:         v.Cell,
-			Dir:          v.Converting.Dir,
-			FormerVolume: old.Volume,
-		}
-		if slices.Contains(records, moved) {
-			return records
-		}
-		return append(slices.Clone(records[max(0, len(records)+1-maxDirectoryUses):]), moved)
-	}
-	return records
-}
-
-// CheckMoves returns an ErrInvalid if the app or task a mounts a volume whose data has been moved into a directory, while one
-// of the stored apps is still waiting to get that directory. The volume would be created again, without the data. records are
-// the project's. A volume that exists has been restored, and may be used.
+// CheckMoves returns an ErrInvalid if the app or task a mounts a volume whose data an earlier version has moved into a directory,
+// while one of the stored apps is still waiting to get that directory. The volume would be created again, without the data.
+// records are the project's. A volume that exists has been restored, and may be used.
 func CheckMoves(a *App, records []DirectoryUse, stored map[string]App, exists func(VolumeKey) bool) error {
 	for _, r := range records {
 		key := Volume{Source: r.FormerVolume, Shared: true}.Key(a.Name, 0)

@@ -44,7 +44,7 @@ func (s *Scheduler) checkDataIsCurrent(a *app.App) error {
 
 // checkTaskConversions is checkConversions for a task. The caller holds s.mu.
 func (s *Scheduler) checkTaskConversions(t app.Task) error {
-	if t.App.IsHelper() { // it carries the data between a directory and its volume
+	if t.App.IsHelper() { // it may need the original of a conversion
 		return s.volumes.CheckHelper(&t)
 	}
 	t.App.Name = t.Name
@@ -89,14 +89,14 @@ func (s *Scheduler) withConverting(c app.StoreChange) app.StoreChange {
 // its volume doesn't exist by then, when the volume is created.
 func (s *Scheduler) beginConverting(puts []app.StoredVolume, t *app.Task) []app.StoredVolume {
 	key, converting, ok := t.Converts()
-	if !ok || t.State == app.Completed {
+	if !ok || !converting.ToVolume || t.State == app.Completed {
 		return puts
 	}
 
 	_, wasSubmitted := s.tasks.byName[t.Name]
 	return s.changeVolumes(puts, func(v *app.StoredVolume) bool {
 		hasBegun := wasSubmitted && v.Converting.Path != ""
-		staysRestored := converting.ToVolume && v.HasRestoredData() // or the next attempt would delete it as a leftover
+		staysRestored := v.HasRestoredData() // or the next attempt would delete it as a leftover
 		if !v.Is(key) || v.Removing || hasBegun || staysRestored {
 			return false
 		}

@@ -47,7 +47,7 @@ func (s *Scheduler) Rollback(ctx context.Context, name string, revision uint64) 
 		if converted := s.WithConversions(to); !converted.Spec.Equal(to.Spec) { // which takes a revision of its own
 			if converted.Spec.Equal(now.Spec) {
 				return now, app.StoreChange{}, app.Invalid("revision %d of %s only differs in mounts that have been converted since: "+
-					"name an earlier revision, or move the data back with 'ltc compose up -d --directories mount'", to.Revision, name)
+					"name an earlier revision, or let 'ltc compose up -d --directories mount' show the way back", to.Revision, name)
 			}
 			if err := s.Mounts(app.ProjectOf(name)).CheckEntry(app.PrincipalFromContext(ctx), &converted); err != nil {
 				return now, app.StoreChange{}, err

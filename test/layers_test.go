@@ -78,6 +78,7 @@ var stageImports = map[string]string{
 	"plan":        "source directories",
 	"inspect":     "source await",
 	"control":     "source await inspect",
+	"export":      "control",
 	"images":      "source await plan inspect",
 	"prepare":     "source directories plan images",
 	"execute":     "source await directories plan inspect control",

@@ -32,7 +32,7 @@ func RemoveAll(ctx context.Context, e *apply.Env, p inspect.ProjectContents, vol
 		}
 	}
 	for _, t := range p.Tasks {
-		if err := removeTask(ctx, e, t); err != nil {
+		if err := RemoveTask(ctx, e, t); err != nil {
 			return fmt.Errorf("remove the task %s: %w", t.Name, err)
 		}
 	}
@@ -67,7 +67,8 @@ func RemoveAll(ctx context.Context, e *apply.Env, p inspect.ProjectContents, vol
 	return removeListedVolumes(ctx, e, p)
 }
 
-func removeTask(ctx context.Context, e *apply.Env, t app.Task) error {
+// RemoveTask cancels a task, waits until its container is gone, and deletes it.
+func RemoveTask(ctx context.Context, e *apply.Env, t app.Task) error {
 	if _, err := e.Brain.CancelTask(ctx, t.Name); err == nil {
 		if err := await.TaskStopped(ctx, e.Brain, t.Name); err != nil {
 			return apply.IgnoreNotFound(err)

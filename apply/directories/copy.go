@@ -149,7 +149,7 @@ func (b *binder) packVolume(holder *directory) (string, error) {
 	}
 	if b.mayHaveMovedFiles(holder) {
 		b.remind("%s isn't uploaded, because it may have outdated files from an unfinished move of the volume %s: "+
-			"finish that with '%s up -d --directories mount' on the machine of cell %s",
+			"'%s up -d --directories mount' on the machine of cell %s says how to finish that",
 			holder.name, holder.stored.VolumeKey, apply.ComposeCommand(holder.project), holder.stored.Cell)
 		return b.packParts(holder, nil)
 	}

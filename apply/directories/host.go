@@ -16,9 +16,7 @@ import (
 func (l Layout) HostConversions(a *app.App, state apply.State) app.Conversions {
 	var volumes []app.StoredVolume
 	for _, v := range state.Volumes {
-		if !slices.ContainsFunc(l.switches, func(s copySwitch) bool { return s.stored.ID == v.ID }) {
-			volumes = append(volumes, v.StoredVolume)
-		}
+		volumes = append(volumes, v.StoredVolume)
 	}
 	for _, t := range l.turns {
 		volumes = append(volumes, app.StoredVolume{VolumeKey: t.key(), ComposeName: t.to.ComposeName, Directory: true})
@@ -34,7 +32,8 @@ func (b *binder) placeHostPaths() error {
 		i := slices.IndexFunc(converted, func(c app.Conversion) bool { return app.IsWithin(m.Path, c.Name) })
 		switch mode := b.Source.Directories; {
 		case i >= 0 && mode == source.MountDirectories:
-			err = b.planHostSwitch(m, converted[i])
+			c := converted[i]
+			b.block(blockedMount{name: c.Name, volume: apply.FindVolume(b.state.Volumes, c.Volume), path: c.Name, cell: c.Cell})
 		case i >= 0:
 			b.note("the services see the volume %s in place of %s", converted[i].Volume, converted[i].Name)
 		case mode == source.VolumeDirectories && m.Writable() && m.app.Compose:
@@ -166,28 +165,4 @@ func mountsPath(a app.App, name string) bool {
 // hasPrivilegedWriter reports whether a service writes to a host path as the machine's root.
 func (b *binder) hasPrivilegedWriter(m hostMount) bool {
 	return slices.ContainsFunc(b.hostMounts(), func(o hostMount) bool { return o.app.Privileged && o.Writable() && o.Overlaps(m.Data) })
-}
-
-// planHostSwitch adds a copySwitch that takes a converted host path back.
-func (b *binder) planHostSwitch(m hostMount, c app.Conversion) error {
-	stored := apply.FindVolume(b.state.Volumes, c.Volume)
-	if stored.Cell != c.Cell {
-		return &apply.Failure{
-			Kind: apply.BadInput,
-			Err:  fmt.Errorf("can't mount %s of cell %s: its data is on cell %s now", c.Name, c.Cell, stored.Cell),
-			Hint: fmt.Sprintf("first run 'ltc volume move %s --to %s'", c.Volume, c.Cell),
-		}
-	}
-
-	s := copySwitch{
-		stored:     stored,
-		cell:       c.Cell,
-		app:        m.app.Name,
-		privileged: b.hasPrivilegedWriter(m),
-		from:       app.Volume{Source: c.Volume.Name, Shared: true, NoCopy: true},
-		to:         app.Volume{Source: c.Name},
-	}
-	b.layout.switches = append(b.layout.switches, s)
-	b.layout.local.carried = append(b.layout.local.carried, s.from.Data(m.app.Name, 0))
-	return b.checkSnapshots(stored, c.Name)
 }

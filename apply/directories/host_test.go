@@ -1,11 +1,14 @@
 package directories
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
 	"lattice/app"
+	"lattice/apply"
 	"lattice/apply/source"
 )
 
@@ -48,17 +51,19 @@ func TestWhichHostPathsBecomeVolumes(t *testing.T) {
 	}
 }
 
-func TestAConvertedHostPathWithoutItsVolume(t *testing.T) {
+func TestAConvertedHostPathIsOnlyMountedWithoutItsVolume(t *testing.T) {
 	v := app.Volume{Source: "db", Path: "/d", Shared: true, CopyOf: "/srv/db", ComposeName: "directory a:/srv/db"}
 	a := app.App{Name: "a.shop", ApplySet: "shop", AppliedFrom: "a:/srv/shop", Spec: app.Spec{Image: "box", Volumes: []app.Volume{v}}}
 	stored := app.StoredVolume{ID: "db", VolumeKey: v.Key(a.Name, 0), Cell: "b"}
 	b := loadBinds(t, source.MountDirectories, "services: {a: {image: box, volumes: [/srv/db:/d]}}")
 	b.state.Projects = []app.Project{{Name: "shop", Directories: app.RecordDirectories(nil, &app.App{}, &a)}}
 	b.state.Volumes = []app.VolumeStatus{{StoredVolume: stored.MountedAs(v)}}
-	if err := b.place(); err == nil {
-		t.Error("the way back was planned on a cell that doesn't have the original")
+	refusal, _ := errors.AsType[*apply.Failure](b.place())
+	if refusal == nil || !slices.Contains(refusal.Details, "ltc volume export db.shop /srv/db.exported") {
+		t.Errorf("with the volume: got %+v, want a refusal that names an export", refusal)
 	}
 
+	b.blocked = nil
 	b.state.Volumes = nil
 	if err := b.place(); err != nil || !strings.Contains(fmt.Sprint(b.layout.Reminders), "/srv/db may be out of date") {
 		t.Errorf("without the volume: got %q and %v", b.layout.Reminders, err)

@@ -17,7 +17,7 @@ type localData struct {
 	directories []*directory
 
 	empty   map[string]bool // by path without links: the directories of the files and the records that have no data here
-	carried []app.Data      // the data that a copySwitch or a directoryTurn moves to a new place
+	carried []app.Data      // the data that a directoryTurn moves into a volume
 }
 
 // A DataLoss is data that services would no longer see, although the files don't remove its mount.

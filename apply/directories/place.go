@@ -1,5 +1,5 @@
 // Package directories decides whether services mount the directories beside their Compose file or get copies, and converts mounted
-// directories to volumes. Start at [Place], which looks at the user's machine. [MoveData] carries out the conversions.
+// directories to volumes. Start at [Place], which looks at the user's machine. [Convert] carries out the conversions.
 package directories
 
 import (
@@ -25,13 +25,12 @@ type Layout struct {
 	Notes     []string // on what is mounted or copied
 	Reminders []string // notes that say why edits here have no effect, so they are always reported
 
-	local    localData
-	switches []copySwitch
-	turns    []directoryTurn
+	local localData
+	turns []directoryTurn
 }
 
-// MovesData reports whether data has to move between directories and volumes.
-func (l Layout) MovesData() bool { return len(l.switches)+len(l.turns) > 0 }
+// MovesData reports whether directories have to be converted to volumes.
+func (l Layout) MovesData() bool { return len(l.turns) > 0 }
 
 // A binder decides for each bind of a project's services whether it is mounted or copied.
 type binder struct {
@@ -43,9 +42,9 @@ type binder struct {
 
 	clusterSettings app.VolumeSettings                // only set with cell
 	choose          func(directoryTurn) (bool, error) // for source.VolumeDirectories; see turnChooser
-	confirm         func(question string) bool        // nil: nobody can be asked
 
 	// Set by place:
+	blocked     []blockedMount
 	declined    []string // the names of the directories that choose has left out
 	live        map[string]app.App
 	directories []*directory
@@ -71,9 +70,6 @@ func Place(ctx context.Context, e *apply.Env, f *source.Files, state apply.State
 
 	chooser := turnChooser{e, preview, map[string]int64{}}
 	b := binder{Files: f, state: state, choose: func(t directoryTurn) (bool, error) { return chooser.choose(ctx, t) }}
-	if !preview && !e.Force {
-		b.confirm = e.Ask
-	}
 	if f.Source.Directories != "" && len(f.Deferred) > 0 {
 		if b.cell, err = findLocalCell(ctx, e); err != nil {
 			return Layout{}, err
@@ -101,8 +97,11 @@ func (b *binder) place() (err error) {
 	if err := b.checkKeepMounted(); err != nil {
 		return err
 	}
-	if err := b.placeHostPaths(); err != nil || len(b.Deferred) == 0 {
+	if err := b.placeHostPaths(); err != nil {
 		return err
+	}
+	if len(b.Deferred) == 0 {
+		return b.checkBlocked()
 	}
 
 	b.Uploads.Warn = b.note
@@ -120,6 +119,9 @@ func (b *binder) place() (err error) {
 				return err
 			}
 		}
+	}
+	if err := b.checkBlocked(); err != nil {
+		return err
 	}
 
 	b.copyForFailover()
@@ -215,7 +217,7 @@ func (b *binder) decide(d *directory) (mounting, error) {
 	switch {
 	case IsConverted(d.stored) && mode != source.MountDirectories:
 		return mounting{turned: true}, b.checkTurned(d, last, wasMounted)
-	case IsConverted(d.stored): // the volume is moved into the directory even if some service still mounts that
+	case IsConverted(d.stored): // the volume is in the way even if some service still mounts the directory
 		mounted = mounting{}
 		wasMounted = false
 	case holder != nil && holder.turned && mode != source.MountDirectories:
@@ -236,7 +238,7 @@ func (b *binder) decide(d *directory) (mounting, error) {
 
 	m, err := b.tryMount(d, mounted)
 	if err == nil && m.cell != "" && !isMounted && holder != nil && holder.stored.ID != "" {
-		err = b.planSwitch(d, holder, m)
+		b.blockMount(d, holder)
 	}
 	return m, err
 }
@@ -264,7 +266,7 @@ func (b *binder) staysCopy(d *directory) bool {
 		return false
 	case b.cell == nil:
 	case inVolume:
-		b.remind("%s stays a copy, with its data: %s moves that into it, and mounts it", d.Name(), mount)
+		b.remind("%s stays a copy, with its data: %s says how to export that and mount it", d.Name(), mount)
 	case d.isWritten():
 		b.remind("%s stays a copy: save a service's changes with 'ltc compose cp SERVICE:PATH FILE', and then %s mounts it", d.Name(), mount)
 	case slices.ContainsFunc(d.uses, b.mayFailOver):

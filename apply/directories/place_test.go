@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"lattice/app"
-	"lattice/apply"
 	"lattice/apply/source"
 )
 
@@ -70,24 +69,45 @@ func TestAProjectKeepsItsMountsOnAnotherMachine(t *testing.T) {
 	}
 }
 
-func TestTheWayBackOnlyDeletesSnapshotsIfTheUserAgrees(t *testing.T) {
-	transient := app.Snapshot{Name: "copy", Kind: app.SnapshotTransient}
-	v := app.VolumeStatus{Image: &app.VolumeImage{Snapshots: []app.Snapshot{transient}}}
-	v.VolumeKey = app.VolumeKey{Project: "shop", Name: "data"}
-	var b binder
-	if err := b.checkSnapshots(v, "./data"); err != nil {
-		t.Errorf("with only the snapshot for its copies: %v", err)
+func TestTheWayBackKeepsWhatIsThere(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.Mkdir(dir+"/data.old", 0o755); err != nil {
+		t.Fatal(err)
 	}
 
-	v.Image.Snapshots = append(v.Image.Snapshots, app.Snapshot{Name: "first", Kind: app.SnapshotManual})
-	refusal, _ := errors.AsType[*apply.Failure](b.checkSnapshots(v, "./data"))
-	if refusal == nil || strings.Join(refusal.Details, ";") != "ltc volume snapshots remove data.shop first" {
-		t.Errorf("without a terminal: %+v", refusal)
-	}
-	for _, agrees := range []bool{false, true} {
-		b.confirm = func(string) bool { return agrees }
-		if err := b.checkSnapshots(v, "./data"); (err == nil) != agrees {
-			t.Errorf("the answer %v gives %v", agrees, err)
+	const export = "ltc volume export data.shop /data.exported; "
+	for name, c := range map[string]struct {
+		mount blockedMount
+		want  string
+	}{
+		"a directory":   {blockedMount{}, export + "mv /data /data.old2; mv /data.exported /data"},
+		"a missing one": {blockedMount{missing: true}, export + "mv /data.exported /data"},
+		"a file":        {blockedMount{file: "in/data"}, export + "mv /data /data.old2; mv /data.exported/in/data /data"},
+		"the project":   {blockedMount{byHand: true}, export + "# copy what the services have written from /data.exported into /data"},
+	} {
+		c.mount.path = dir + "/data"
+		c.mount.volume.VolumeKey = app.VolumeKey{Project: "shop", Name: "data"}
+		if got := strings.ReplaceAll(strings.Join(c.mount.exportCommands(), "; "), dir, ""); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
+	}
+}
+
+func TestFilesOfAnUnfinishedMoveAreNotUploaded(t *testing.T) {
+	b := loadBinds(t, source.AutoDirectories, "services: {db: {image: box, volumes: [./src:/d]}}")
+	if err := os.WriteFile(b.Specs[0].Binds[0].Source+"/outdated", nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+
+	const digest = "sha256:deployed"
+	v := app.Volume{Source: "src", Path: "/d", Shared: true, CopyOf: "./src", Files: digest}
+	db := app.App{Name: "db.shop", AppliedFrom: "a:/shop", Spec: app.Spec{Image: "box", Volumes: []app.Volume{v}}}
+	stored := app.StoredVolume{ID: "src", VolumeKey: v.Key(db.Name, 0), Converting: app.Converting{Path: "/shop/src", Name: "./src"}}
+	b.state.Apps = []app.Status{{App: db}}
+	b.state.Volumes = []app.VolumeStatus{{StoredVolume: stored.MountedAs(v)}}
+
+	err := b.place()
+	if got := b.Specs[0].App.FileDigests(); len(got) != 1 || got[0] != digest {
+		t.Errorf("got the files %q and the error %v, want the volume to stay as it is", got, err)
 	}
 }

@@ -61,7 +61,8 @@ func (b *binder) recallConversions() {
 			wasMovedBack := slices.ContainsFunc(b.records[project], func(o app.DirectoryUse) bool { return o.WasMovedFrom(r) })
 			switch {
 			case i < 0 && r.App != "" && !wasMovedBack:
-				b.remind("%s may be out of date: it was turned into the volume %s, which has been removed", r.Name, key)
+				b.remind("%s may be out of date, unless you have put an export there: it was turned into the volume %s, which has been removed",
+					r.Name, key)
 			case i >= 0 && b.state.Volumes[i].ComposeName == "":
 				b.state.Volumes[i].ComposeName = r.Conversion
 				b.state.Volumes[i].Directory = true
@@ -192,7 +193,6 @@ func (b *binder) offerTurn(t directoryTurn) (chosen bool, err error) {
 	b.layout.local.carried = append(b.layout.local.carried, t.from.Data("", 0))
 	b.note("%s is turned into the volume %s; the directory is left as it is, and changes to it no longer reach the services",
 		t.name, t.key())
-	b.note("'%s up -d --directories mount' moves the data back", apply.ComposeCommand(t.project))
 	return true, nil
 }
 

@@ -130,7 +130,7 @@ func (e *Executor) beginRelease(ctx context.Context, d *plan.Deployment, trigger
 		}
 	}
 
-	if err := r.reservation.During(ctx, func(ctx context.Context) error { return switchCopies(ctx, e.Env, d) }); err != nil {
+	if err := r.reservation.During(ctx, func(ctx context.Context) error { return convertDirectories(ctx, e.Env, d) }); err != nil {
 		return nil, r.end(ctx, r.progressAfter(ctx, err), err)
 	}
 	return r, nil
@@ -220,9 +220,9 @@ func (r *release) awaitUndo(ctx context.Context, id string, err error) {
 	}
 }
 
-// switchCopies carries out the switches of d, outer directories first, and leaves their apps stopped. It may be interrupted and
+// convertDirectories carries out the conversions of d, and leaves their apps stopped. It may be interrupted and
 // repeated at any point. If the release of d fails, the brain starts the apps again.
-func switchCopies(ctx context.Context, e *apply.Env, d *plan.Deployment) error {
+func convertDirectories(ctx context.Context, e *apply.Env, d *plan.Deployment) error {
 	users := d.Layout.ConvertingApps()
 	for i, step := range slices.Backward(d.Steps) {
 		if !slices.Contains(users, step.App) {
@@ -235,7 +235,7 @@ func switchCopies(ctx context.Context, e *apply.Env, d *plan.Deployment) error {
 		}
 	}
 
-	return directories.MoveData(ctx, e, d.Layout, &d.Files.Uploads, d.ReleaseKey)
+	return directories.Convert(ctx, e, d.Layout)
 }
 
 // stopAndWait stops the app of a step, and updates s.Have.

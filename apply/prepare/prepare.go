@@ -62,7 +62,7 @@ func FilesWith(
 	}
 
 	if layout.MovesData() && !o.Preview && e.Rehearses(f.Compose.Name, state) {
-		return nil, apply.CannotRehearse("moving data between directories and volumes")
+		return nil, apply.CannotRehearse("converting directories to volumes")
 	}
 
 	if !o.Preview {
@@ -117,7 +117,7 @@ func Creation(ctx context.Context, e *apply.Env, f *source.Files, dryRun bool) (
 		return nil, err
 	}
 	if layout.MovesData() {
-		return nil, apply.Fail(apply.BadInput, fmt.Errorf("data has to move between directories and volumes first: use '%s apply'",
+		return nil, apply.Fail(apply.BadInput, fmt.Errorf("directories have to be converted to volumes first: use '%s apply'",
 			e.ProgramName()))
 	}
 

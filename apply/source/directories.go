@@ -35,7 +35,7 @@ type DirectoryMode string
 // Directory modes.
 const (
 	AutoDirectories  DirectoryMode = "auto"  // keep the project's current choice; otherwise mount if a cell on this machine agrees
-	MountDirectories DirectoryMode = "mount" // move the data from the copies to the directories, and mount the directories
+	MountDirectories DirectoryMode = "mount" // mount the directories; this is refused while their data is in volumes
 	CopyDirectories  DirectoryMode = "copy"  // mount nothing; the mounted directories that services write to are turned into volumes
 
 	VolumeDirectories DirectoryMode = "volume" // like auto, but turn the directories and host paths that services write to into volumes

@@ -10,7 +10,7 @@ import (
 	"syscall"
 
 	"lattice/internal/du"
-	exact "lattice/internal/mirror"
+	"lattice/internal/mirror"
 	"lattice/internal/safefs"
 )
 
@@ -46,10 +46,10 @@ func runCopy(from, to, owner string) error {
 	}
 
 	ctx := context.Background()
-	if err := exact.New(source, target).Finish(ctx); err != nil {
+	if err := mirror.New(source, target).Finish(ctx); err != nil {
 		return err
 	}
-	if err := exact.Compare(ctx, source, target, exact.Content); err != nil {
+	if err := mirror.Compare(ctx, source, target, mirror.Content); err != nil {
 		return err
 	}
 

@@ -7,7 +7,6 @@
 //	lattice-helper write PATH | write -owners PATH
 //	lattice-helper sftp
 //	lattice-helper sync
-//	lattice-helper mirror FROM TO UID:GID [FILE]
 //	lattice-helper copy FROM TO UID:GID
 //	lattice-helper size DIR RESULT
 //	lattice-helper top
@@ -87,10 +86,6 @@ func run(args []string) error {
 		return write(args[2], true)
 	case len(args) == 1 && args[0] == "sync":
 		return tarball.ApplyChanges(bufio.NewReaderSize(os.Stdin, 64<<10), func(kept string) { fmt.Fprintln(os.Stderr, kept) })
-	case len(args) == 4 && args[0] == "mirror":
-		return runMirror(args[1], args[2], args[3], "")
-	case len(args) == 5 && args[0] == "mirror":
-		return runMirror(args[1], args[2], args[3], args[4])
 	case len(args) == 4 && args[0] == "copy":
 		return runCopy(args[1], args[2], args[3])
 	case len(args) == 3 && args[0] == "size":

@@ -52,7 +52,7 @@ is updated without downtime, unless it writes to a volume or a directory: then i
 If its new version fails, the old one is kept and the command fails.
 
 With --directories volume, turn the directories that services write to into volumes, which can fail over. That includes host paths.
-It shows each one's size and asks, and keeps the original. --directories mount moves the data back.
+It shows each one's size and asks, and keeps the original. To go back, --directories mount says how to export the files.
 
 Without --detach, show their output until they have ended, or until Ctrl-C stops them. A second Ctrl-C kills them.`,
 		Example: c.st.Program + " compose up -d\n" + c.st.Program + " compose up -d --wait --scale web=3\n" +

@@ -40,7 +40,7 @@ The list also shows size limits, snapshots, the age of each copy and the last ba
 	}
 
 	cmd.AddCommand(cmdutil.ListCommand(st, &cobra.Command{Use: "list", Short: "List volumes", Example: st.Program + " volume list"}, list),
-		newVolumeImport(st), newVolumesSet(st), newVolumesRemove(st), newVolumesForget(st),
+		newVolumeImport(st), newVolumeExport(st), newVolumesSet(st), newVolumesRemove(st), newVolumesForget(st),
 		newVolumesSnapshot(st), newVolumesSnapshots(st), newVolumesRollback(st),
 		newVolumesBackup(st), newVolumesBackups(st), newVolumesRestore(st), newVolumesMove(st), newVolumesFailover(st))
 	return cmd

@@ -23,6 +23,9 @@ type Options struct {
 	KeepOwners bool                   // preserve owners and setuid bits; otherwise files belong to the caller
 	Exact      bool                   // also restore named pipes, extended attributes, holes in files, and dest itself
 	Skipped    func(name, why string) // called for each entry that is skipped; may be nil
+	// Adjust may change the owner and the mode of each entry before it is unpacked. It may be nil.
+	Adjust func(*tar.Header)
+
 	// Only is the name of the only file or directory that the stream may contain; empty allows any.
 	Only string
 }
@@ -83,6 +86,9 @@ func ExtractAs(r io.Reader, dir *safefs.Dir, name string, o Options) error {
 		}
 		if err != nil {
 			return fmt.Errorf("read the tar stream: %w", err)
+		}
+		if x.Adjust != nil {
+			x.Adjust(h)
 		}
 		if err := x.entry(h, tr); err != nil {
 			return err

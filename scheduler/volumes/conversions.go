@@ -38,10 +38,18 @@ func (s *State) CheckConversions(a *app.App) error {
 }
 
 // CheckHelper returns an app.ErrConflict if the task t would copy a directory into a volume that has restored data. The restore
-// may have happened after the client made its plan.
+// may have happened after the client made its plan. A task that copies a volume into a directory is an app.ErrInvalid.
 func (s *State) CheckHelper(t *app.Task) error {
 	key, converting, ok := t.Converts()
-	if v, _ := s.withKey(key, app.StoreChange{}); ok && converting.ToVolume && v.HasRestoredData() {
+	if !ok {
+		return nil
+	}
+	if !converting.ToVolume { // only an earlier version of ltc asks for that
+		return app.Invalid("Lattice no longer moves a volume into a directory: upgrade ltc, and copy the files with 'ltc volume export %s DIR'",
+			key)
+	}
+
+	if v, _ := s.withKey(key, app.StoreChange{}); v.HasRestoredData() {
 		return v.CheckConverting()
 	}
 	return nil

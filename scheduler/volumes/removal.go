@@ -39,15 +39,6 @@ func (vc *Controller) RemoveVolume(ctx context.Context, id string) error {
 		return app.Conflict("volume %s is in use by %s: stop it first, or scale it down", v.VolumeKey, user)
 	}
 
-	// A deploy removes a volume because a directory has its data now. A user may remove it for any reason.
-	completesConversion := app.ReleaseKeyFromContext(ctx) != "" && v.IsMovingToDirectory()
-	if completesConversion {
-		if err := v.CheckConverting(); err != nil {
-			return err
-		}
-		v.Converting.Moved = true
-	}
-
 	c := app.StoreChange{PutVolumes: []app.StoredVolume{v}}
 	if v.Removing && away {
 		c = app.StoreChange{DeleteVolumes: []string{id}}

@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -21,7 +22,7 @@ import (
 	"lattice/test/tier"
 )
 
-// A mounted directory becomes a volume with all that is in it, stays one, and can be mounted again.
+// A mounted directory becomes a volume with all that is in it, stays one, and can be exported.
 func TestDirectoryBecomesAVolume(t *testing.T) {
 	tier.Long(t, "compose")
 	t.Parallel()
@@ -66,9 +67,12 @@ func TestDirectoryBecomesAVolume(t *testing.T) {
 	h.ltc(compose("up", "-d")...)
 	inside("ls /data; cat /data/closed/table", "closed link new rows more")
 
+	h.exportAsAdvised(compose("up", "-d", "--directories", "mount")...)
 	h.ltc(compose("up", "-d", "--directories", "mount")...)
 	inside("ls /data; cat /data/closed/table; echo back >/data/new", "closed link new rows more")
 	l.run("grep", "-q", "back", dir+"/data/new")
+	inside("cd /data; busybox stat -c '%u %a %h' closed/table new; busybox stat -c %a closed", "999 644 2 0 644 1 2700")
+	l.run("test", "-e", dir+"/data.old/old")
 
 	// The task of a command that was killed must not make its unfinished volume pass for the data.
 	l.run("sh", "-c", `head -c 100M /dev/urandom >"$0"; chown 4321 "$0"`, dir+"/data/large")
@@ -129,46 +133,65 @@ services:
 		beforeTheCopy = "POST /api/v1/tasks"
 		afterTheCopy  = "DELETE /api/v1/tasks/"
 		atTheUpdate   = "PUT /api/v1/apps/"
-		atTheRemoval  = "DELETE /api/v1/volumes/"
 	)
-	disturb := func(mode, moment string, meanwhile func()) {
+	convert := compose("up", "-d", "--directories", "volume")
+	disturb := func(moment string, meanwhile func()) {
 		t.Helper()
-		out, err := h.ltcHeldAt(moment, "db.shop", meanwhile, compose("up", "-d", "--directories", mode)...)
+		out, err := h.ltcHeldAt(moment, "db.shop", meanwhile, convert...)
 		if err == nil || !strings.Contains(out, "has run while its data was being copied") {
-			t.Fatalf("--directories %s, held at %s, ended with %v, want an error that names the writer:\n%s", mode, moment, err, out)
+			t.Fatalf("the conversion, held at %s, ended with %v, want an error that names the writer:\n%s", moment, err, out)
 		}
 		h.ltc(compose("up", "-d")...)
 		write()
 	}
 
-	disturb("volume", beforeTheCopy, start)
-	disturb("volume", afterTheCopy, runTask)
-	disturb("volume", atTheUpdate, startAndStop)
-	h.ltc(compose("up", "-d", "--directories", "volume")...)
+	disturb(beforeTheCopy, start)
+	disturb(afterTheCopy, runTask)
+	disturb(atTheUpdate, startAndStop)
+	h.ltc(convert...) // it removes what the last attempt has left
 	write()
 
-	disturb("mount", afterTheCopy, runTask)
-	disturb("mount", atTheRemoval, startAndStop)
-
-	// A restore that arrives during a conversion waits for it, and then brings the volume back.
-	h.ltc("volume", "backups", "passphrase", "--save-to", filepath.Join(t.TempDir(), "passphrase"))
-	h.ltc("volume", "backup", "db.shop")
-	write()
-	h.ltc("volume", "restore", "--force", "db.shop", "latest")
+	// A restore sets the volume aside, and an undo brings it back.
 	undoArgs := func() []string {
 		t.Helper()
-		for _, v := range h.volumes() {
-			if v.IsSetAside() {
-				return []string{"volume", "restore", "--force", "--undo", v.ID}
-			}
+		kept := slices.DeleteFunc(h.volumes(), func(v app.VolumeStatus) bool { return !v.IsSetAside() })
+		if len(kept) == 0 {
+			t.Fatal("no volume is set aside")
 		}
-		t.Fatal("no volume is set aside")
-		return nil
+		newest := slices.MaxFunc(kept, func(a, b app.VolumeStatus) int { return a.Replaced.At.Compare(b.Replaced.At) })
+		return []string{"volume", "restore", "--force", "--undo", newest.ID}
 	}
+	awaitService := func() { h.running("db.shop", 1, func(string) bool { return true }) }
+	h.setPassphrase()
+	h.ltc("volume", "backup", "db.shop")
+	backedUp := written
+	write()
+	h.ltc("volume", "restore", "--force", "db.shop", "latest")
 	h.ltc(undoArgs()...)
+	awaitService()
 	write()
 
-	restore := h.command(h.binary, undoArgs()...)
+	// Restored data that has replaced the copy of a failed conversion is no leftover.
+	mount := compose("up", "-d", "--directories", "mount")
+	h.exportAsAdvised(mount...)
+	h.ltc(mount...)
+	disturb(afterTheCopy, runTask)
+	h.ltc(undoArgs()...)
+	h.refuses("would replace the data that was restored", convert...)
+	write()
+	h.run("grep", "-qx", written, dir+"/data/log")
+
+	// Only a command that names the volume deletes it.
+	h.ltc("compose", "-p", "shop", "down", "--volumes")
+	h.ltc(compose("up", "-d")...)
+	h.refuses("'ltc volume remove data.shop'", convert...)
+	h.ltc("volume", "remove", "--force", "data.shop")
+
+	// A restore that arrives during a conversion waits for it, and then keeps the converted data.
+	var said strings.Builder
+	restore := h.command(h.binary, "volume", "restore", "--force", "data.shop", "latest")
+	restore.Stdout = &said
+	restore.Stderr = &said
 	queueRestore := func() {
 		if err := restore.Start(); err != nil {
 			t.Fatal(err)
@@ -181,33 +204,26 @@ services:
 			return ""
 		})
 	}
-	if out, err := h.ltcHeldAt(afterTheCopy, "db.shop", queueRestore, compose("up", "-d", "--directories", "mount")...); err != nil {
+	if out, err := h.ltcHeldAt(afterTheCopy, "db.shop", queueRestore, convert...); err != nil {
 		t.Fatalf("a conversion with a restore behind it: %v\n%s", err, out)
 	}
 	if err := restore.Wait(); err != nil {
-		t.Fatalf("the restore after the conversion: %v", err)
+		t.Fatalf("the restore after the conversion: %v\n%s", err, &said)
 	}
+
+	converted := written
+	written = backedUp
+	awaitService()
 	write()
 
-	// The volume that has come back is older than the directory, and was once made from it.
-	h.refuses("would replace the data that was restored", compose("up", "-d", "--directories", "volume")...)
-	write()
-	h.run("grep", "-qx", written, dir+"/data/log")
-
-	// Only a command that names the volume deletes it.
-	h.ltc("compose", "-p", "shop", "down", "--volumes")
-	h.ltc(compose("up", "-d")...)
-	h.refuses("'ltc volume remove data.shop'", compose("up", "-d", "--directories", "volume")...)
-	h.ltc("volume", "remove", "--force", "data.shop")
-
-	// A second attempt removes what the first has left.
-	disturb("volume", afterTheCopy, runTask)
-	h.ltc(compose("up", "-d", "--directories", "volume")...)
+	h.ltc(undoArgs()...)
+	written = converted
+	awaitService()
 	write()
 }
 
-// Wherever the switch from an uploaded copy to a mount stops, the service keeps what it has written.
-func TestUnfinishedSwitchOfACopy(t *testing.T) {
+// An uploaded directory and file are only mounted once the user has exported what the service has written.
+func TestUploadedCopyIsExportedAndMounted(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel()
 	h := newLab(t, "brain").host("brain")
@@ -217,7 +233,7 @@ func TestUnfinishedSwitchOfACopy(t *testing.T) {
 		"compose.yaml": `
 services:
   db: {image: "cluster/shop/box:1", user: root, init: true, command: sleep 1d, volumes: [./data:/data, ./app.db:/app.db]}`,
-		"data/log": "", "data/untouched": "", "app.db": "",
+		"data/log": "", "data/deleted": "", "app.db": "",
 	})
 	compose := func(args ...string) []string { return append([]string{"compose", "--project-directory", dir}, args...) }
 	mount := compose("up", "-d", "--directories", "mount")
@@ -228,42 +244,91 @@ services:
 			t.Fatalf("%s: got %q, want %q", script, got, want)
 		}
 	}
-
 	h.ltc(compose("up", "-d", "--directories", "copy")...)
-	inside("echo a >/data/log; echo b >/app.db; : >/data/job", "job log untouched a b")
+	inside("echo a >/data/log; echo b >/app.db; mv /data/deleted /data/job", "job log a b")
 
-	// The directory gets these files, and then the service undoes its changes in the volumes.
-	out, err := h.ltcHeldAt("DELETE /api/v1/volumes/", "db.shop", func() {
-		h.ltc(compose("start")...)
-		inside(": >/data/log; : >/app.db; rm /data/job", "log untouched")
-	}, mount...)
-	if err == nil {
-		t.Fatalf("the disturbed switch has succeeded:\n%s", out)
+	// These change nothing.
+	h.refuses("ltc volume export data.shop", mount...)
+	h.refuses("stop db.shop'", "volume", "export", "data.shop", dir+"/early")
+	h.refuses("already exists", "volume", "export", "data.shop", dir+"/data")
+	inside("true", "job log a b")
+	if got := strings.Fields(h.run("ls", dir)); len(got) != 3 {
+		t.Errorf("the project's directory has %q", got)
 	}
-	h.ltc(compose("up", "-d")...)
-	inside("true", "log untouched")
-	h.ltc(compose("down")...)
-	h.ltc(compose("up", "-d")...)
-	inside("echo c >>/data/log; echo d >>/app.db", "log untouched c d")
 
-	// The volumes are gone, and the service doesn't have the directory yet.
-	out, err = h.ltcHeldAt("PUT /api/v1/apps/", "db.shop", func() {
-		for _, args := range [][]string{
-			compose("start"), compose("up", "-d", "--directories", "copy"), {"run", "--as", "db.shop", "--rm", "--", "true"},
-		} {
-			if code, _, stderr := h.lattice(args...); code == 0 || !strings.Contains(stderr, "to finish the move") {
-				t.Errorf("%q: exit code %d, want a refusal:\n%s", args, code, stderr)
-			}
+	// An export needs no service, and an import reads it.
+	h.ltc(compose("down")...)
+	h.ltc("volume", "import", h.write("data.tar", h.ltc("volume", "export", "data.shop", "-")), "imported.shop")
+	h.ltc("volume", "export", "imported.shop", dir+"/imported")
+	h.run("grep", "-qx", "a", dir+"/imported/log")
+
+	h.ltc(compose("up", "-d")...)
+	h.exportAsAdvised(mount...)
+	h.ltc(mount...)
+	inside("echo c >>/data/log; echo d >>/app.db", "job log a c b d")
+	h.run("sh", "-ec", `cd "$0"; grep -qx c data/log; grep -qx d app.db; test -e data.old/deleted`, dir)
+
+	h.ltc(compose("down")...)
+	h.refuses("without its data", "rollback", "--project", "shop", "1")
+}
+
+// After a restore on a new machine, a plain 'up' runs a mounted and a converted directory with their data.
+func TestRestoredDirectoriesRunAfterUp(t *testing.T) {
+	tier.Long(t, "compose")
+	t.Parallel()
+	l := newLab(t, "old", "new")
+	h := l.host("old")
+	h.up()
+	h.bring("cluster/shop/box:1", boxImage(t))
+	dir := h.folder("shop", map[string]string{
+		"compose.yaml": `
+services:
+  db: {image: "cluster/shop/box:1", user: root, init: true, command: sleep 1d, volumes: [./data:/data, ./media:/media]}`,
+		"data/log": "", "media/log": "",
+	})
+	up := []string{"compose", "--project-directory", dir, "up", "-d"}
+	h.ltc(up...)
+	h.ltc(append(up, "--directories", "volume", "--keep-mounted", "./media")...)
+	h.ltc("exec", "db.shop", "--", "sh", "-ec", "printf rows >/data/log; printf photos >/media/log")
+
+	backups := filepath.Join(l.dir, "offsite")
+	h.ltc("volume", "backups", "location", backups)
+	passphrase := h.setPassphrase()
+	h.ltc("volume", "backup", "--cluster")
+	h.ltc("down", "--delete-data")
+	l.run("rm", "-r", dir)
+
+	h = l.host("new")
+	h.ltc("brain", "restore", backups, "--passphrase-file", passphrase)
+	for _, when := range []string{"after the restore", "after down"} {
+		h.ltc(up...)
+		if got := h.ltc("exec", "db.shop", "--", "cat", "/data/log", "/media/log"); got != "rowsphotos" {
+			t.Fatalf("%s, the service has %q", when, got)
 		}
-	}, mount...)
-	if err != nil {
-		t.Fatalf("%v:\n%s", err, out)
+		h.ltc("compose", "--project-directory", dir, "down")
 	}
-	inside("true", "log untouched c d")
+}
 
-	h.ltc(compose("down")...)
-	if code, _, stderr := h.lattice("rollback", "--project", "shop", "1"); code == 0 || !strings.Contains(stderr, "without its data") {
-		t.Errorf("a rollback to the copy: exit code %d, want a refusal:\n%s", code, stderr)
+var exportAdvice = regexp.MustCompile(`(?m)^ +((?:ltc|mv) .*)$`)
+
+// exportAsAdvised runs a command that must refuse to mount directories, and then the commands that it prints.
+func (h *host) exportAsAdvised(args ...string) {
+	h.t.Helper()
+	code, _, stderr := h.lattice(args...)
+	if code == 0 || !strings.Contains(stderr, "ltc volume export") {
+		h.t.Fatalf("%q: exit code %d, want a refusal that names an export:\n%s", args, code, stderr)
+	}
+	h.t.Log(stderr)
+
+	for _, advice := range exportAdvice.FindAllStringSubmatch(stderr, -1) {
+		switch words := strings.Fields(advice[1]); {
+		case words[0] != "ltc":
+			h.run(words[0], words[1:]...)
+		case words[2] == "remove":
+			h.ltc(append(words[1:], "--yes")...)
+		default:
+			h.ltc(words[1:]...)
+		}
 	}
 }
 
@@ -348,7 +413,7 @@ func selfSignedForAPI(t *testing.T) tls.Certificate {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 }
 
-// Once a host path and a directory of the project are volumes, nothing but the way back lets the service see the originals.
+// Once a host path and a directory of the project are volumes, nothing but their removal lets the service see the originals.
 func TestConversionHolds(t *testing.T) {
 	tier.Long(t, "compose")
 	t.Parallel()
@@ -407,6 +472,7 @@ services:
 	says(false, "outdated files", "create", "other.shop", "10.99.0.1:5000/box:1", "-v", srv+"/db:/db")
 	l.run("sh", "-ec", `test "$(cat "$0/data/log" "$1/db/log" "$1/media/log")" = aaabcdef`, dir, srv)
 
+	h.exportAsAdvised(compose("up", "-d", "--directories", "mount")...)
 	h.ltc(compose("up", "-d", "--directories", "mount")...)
 	write("g", "new")
 	l.run("grep", "-qx", written, srv+"/db/log")
@@ -464,6 +530,7 @@ services:
 	write("b")
 	h.ltc(in("second", "up", "-d", "--yes")...)
 	write("c")
+	h.exportAsAdvised(in("first", "up", "-d", "--yes", "--directories", "mount")...)
 	h.ltc(in("first", "up", "-d", "--yes", "--directories", "mount")...)
 	write("d")
 	l.run("grep", "-qx", written, filepath.Join(top, "first/app.db"))

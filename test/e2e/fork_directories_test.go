@@ -103,7 +103,11 @@ func TestForkAfterItsParentHasConvertedADirectory(t *testing.T) {
 	name := "first"
 	h.ltc("fork", "add", "shop", name)
 	for _, mode := range []string{"volume", "mount"} {
-		h.ltc("compose", "--project-directory", dir, "up", "-d", "--directories", mode)
+		up := []string{"compose", "--project-directory", dir, "up", "-d", "--directories", mode}
+		if mode == "mount" {
+			h.exportAsAdvised(up...)
+		}
+		h.ltc(up...)
 		h.refuses("has moved the data of ./data", "fork", "refresh", "--yes", name)
 		for _, other := range []string{"down", "failed"} {
 			if mode == "volume" {

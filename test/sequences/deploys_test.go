@@ -170,7 +170,7 @@ func (r *run) convert(mode string) error {
 	if err := r.recover(); err != nil {
 		return err
 	}
-	if err := r.sh("ltc compose up -d --remove-orphans --yes --directories %s", mode); err != nil {
+	if err := r.upWithDirectories(mode); err != nil {
 		return err
 	}
 
@@ -185,6 +185,26 @@ func (r *run) convert(mode string) error {
 		return violated(settingLost, "after --directories %s, the service has %v", mode, a.Volumes)
 	}
 	return nil
+}
+
+var exportAdvice = regexp.MustCompile(`(?m)^ +((?:ltc stop|ltc volume export|ltc volume remove|mv) .*)$`)
+
+// upWithDirectories deploys with a mode for directories. If Lattice refuses to mount them, the commands that it names have to resolve that.
+func (r *run) upWithDirectories(mode string) error {
+	const up = "ltc compose up -d --remove-orphans --yes --directories %s"
+	before := len(r.printed())
+	err := r.sh(up, mode)
+	refusal := r.printed()[before:]
+	if !errors.Is(err, errRefused) || !strings.Contains(refusal, "ltc volume export") || strings.Contains(refusal, "# copy what") {
+		return err
+	}
+
+	for _, advice := range exportAdvice.FindAllStringSubmatch(refusal, -1) {
+		if err := r.sh("%s", strings.Replace(advice[1], "volume remove", "volume remove --yes", 1)); err != nil {
+			return mustSucceed(err)
+		}
+	}
+	return mustSucceed(r.sh(up, mode))
 }
 
 // nextVariable returns a value that the project has never had, because a commit that repeats a version that was rolled back

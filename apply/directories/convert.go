@@ -1,0 +1,168 @@
+package directories
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+
+	"lattice/app"
+	"lattice/apply"
+	"lattice/apply/await"
+	"lattice/apply/manifest"
+	"lattice/apply/source"
+)
+
+// mayHaveMovedFiles reports whether an earlier version has begun to move the volume of d into the local files. They must not pass for
+// edits, because the services may have changed the volume since. Any checkout may be a copy of the one that was changed,
+// except the brain's own clone of a repository.
+func (b *binder) mayHaveMovedFiles(d *directory) bool {
+	isClone := b.Source.Repository != "" && b.Source.Host == string(app.TriggerGit)
+	if d.stored.ID == "" || d.turned || isClone {
+		return false
+	}
+
+	return slices.ContainsFunc(b.state.Volumes, func(v app.VolumeStatus) bool {
+		c := v.Converting
+		isUnfinished := v.IsMovingToDirectory() && v.Replaced == nil
+		return isUnfinished && c.Name != "" && v.Project == d.stored.Project && app.PathsOverlap(c.Name, d.name)
+	})
+}
+
+// checkMoves returns the error with which the brain would refuse one of the apps, before any data is copied for them.
+func (b *binder) checkMoves() error {
+	exists := func(key app.VolumeKey) bool { return apply.FindVolume(b.state.Volumes, key).ID != "" }
+	for _, s := range b.Specs {
+		if err := app.CheckMoves(&s.App, b.records[app.ProjectOf(s.App.Name)], b.live, exists); err != nil {
+			return apply.Fail(apply.BadInput, err)
+		}
+	}
+	return nil
+}
+
+// Moves yields the path of each directory that is converted, and the apps that use it.
+func (l Layout) Moves() iter.Seq2[string, []string] {
+	return func(yield func(string, []string) bool) {
+		for _, t := range l.turns {
+			if !yield(t.from.Source, t.users) {
+				return
+			}
+		}
+	}
+}
+
+// ConvertingApps returns the apps that have to stop while their directories are converted.
+func (l Layout) ConvertingApps() (names []string) {
+	for _, t := range l.turns {
+		names = append(names, t.users...)
+	}
+	return names
+}
+
+// Convert copies the directories that l converts into their volumes. The apps that use them must have stopped.
+func Convert(ctx context.Context, e *apply.Env, l Layout) error {
+	var filled []app.VolumeKey
+	for _, t := range l.turns {
+		if err := turnIntoVolume(ctx, e, t); err != nil {
+			return &apply.Failure{
+				Kind: apply.Failed,
+				Err:  fmt.Errorf("copy %s into the volume %s: %w", t.from.Source, t.to.Source, err),
+				Hint: "the directory is unchanged, and the services go back to it: try again",
+			}
+		}
+		filled = append(filled, t.key())
+	}
+	return checkConverting(ctx, e, filled)
+}
+
+// checkConverting returns an error if one of the volumes' conversions has been disturbed. The brain would refuse to complete
+// that one, but perhaps only after the others.
+func checkConverting(ctx context.Context, e *apply.Env, keys []app.VolumeKey) error {
+	if len(keys) == 0 {
+		return nil
+	}
+
+	all, err := e.Brain.Volumes(ctx)
+	if err != nil {
+		return err
+	}
+	for _, key := range keys {
+		if err := apply.FindVolume(all, key).CheckConverting(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// runHelper runs a as a task, and deletes that afterwards. It returns the content of resultFile, unless that is empty.
+func runHelper(ctx context.Context, e *apply.Env, a app.App, resultFile string) (string, error) {
+	t := app.Task{Name: a.Name, App: a, TaskOptions: app.TaskOptions{Replace: app.ReplaceFinished, ResultFile: resultFile}}
+	if _, err := e.Brain.CreateTask(ctx, t.WithDefaults()); err != nil {
+		return "", err
+	}
+	t, err := await.Task(ctx, e, a.Name)
+	if err != nil {
+		return "", err
+	}
+
+	err = e.Brain.DeleteTask(ctx, a.Name)
+	if t.Failed {
+		return "", errors.New(t.Reason)
+	}
+	return t.Result, err
+}
+
+// EndHelpers deletes the helper tasks that still have a volume in the projects of f, and updates state. They are left by a command
+// that was killed. If that command is alive after all, it fails, which it must: this deploy may start the services that it has stopped.
+func EndHelpers(ctx context.Context, e *apply.Env, f *source.Files, state *apply.State) (err error) {
+	names := possibleHelpers(f, state.Volumes)
+	for _, name := range names {
+		t, err := e.Brain.Task(ctx, name)
+		if err == nil && t.App.IsHelper() {
+			e.Progress.Info("Ending the task %s, which was still copying a directory for an earlier command", name)
+			err = e.Brain.DeleteTask(ctx, name)
+		}
+		if apply.IgnoreNotFound(err) != nil {
+			return fmt.Errorf("end the task %s: %w", name, err)
+		}
+	}
+
+	if len(names) > 0 {
+		state.Volumes, err = e.Brain.Volumes(ctx)
+	}
+	return err
+}
+
+// possibleHelpers returns the users of volumes that are named like helper tasks of the projects of f.
+func possibleHelpers(f *source.Files, volumes []app.VolumeStatus) (names []string) {
+	for _, v := range volumes {
+		for _, name := range v.Apps {
+			inProject := func(s manifest.Spec) bool { return app.ProjectOf(s.App.Name) == app.ProjectOf(name) }
+			if strings.HasPrefix(name, helperPrefix) && slices.ContainsFunc(f.Specs, inProject) {
+				names = append(names, name)
+			}
+		}
+	}
+	return names
+}
+
+const helperPrefix = "switch-"
+
+// helperName returns the name of a helper task. id has at least 8 characters.
+func helperName(id, project string) string { return app.JoinName(helperPrefix+id[:8], project) }
+
+// helperApp returns the workload of a task that runs the program in cells/helper.
+func helperApp(name, cell string, mounts []app.Volume, args ...string) app.App {
+	return app.App{
+		Name: name,
+		Spec: app.Spec{
+			Image:          "lattice/hello",
+			User:           "0:0",
+			Volumes:        mounts,
+			PlacementRules: app.PlacementRules{Cell: cell},
+			Command:        append([]string{app.HelperProgram}, args...),
+		},
+	}
+}
