@@ -271,6 +271,19 @@ func (o OOM) After(earlier OOM) OOM {
 	return o
 }
 
+// LimitHitsV1 returns OOM.LimitHits for a container with cgroups v1 that has had some kills. read returns the number in a file of its
+// memory cgroup, or 0.
+func LimitHitsV1(read func(file string) int64, kills int64) int64 {
+	const slack = 1 << 20 // the charge that fails may be several pages
+
+	withSwap := read("memory.memsw.failcnt")
+	limit := read("memory.memsw.limit_in_bytes")
+	if withSwap == 0 && limit > 0 && read("memory.memsw.max_usage_in_bytes") >= limit-slack { // Linux 6.18 doesn't count these hits
+		withSwap = kills
+	}
+	return withSwap + read("memory.failcnt")
+}
+
 // Memory is the memory of all of a cell's containers together, in bytes. The zero value means that it's unknown.
 type Memory struct {
 	Free  int64 // includes caches that the kernel can drop

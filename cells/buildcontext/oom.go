@@ -26,10 +26,9 @@ func readOOM(cgroup fs.FS) cells.OOM {
 		return 0
 	}
 
-	return cells.OOM{
-		Kills:     count("memory.events", "oom_kill ") + count("memory/memory.oom_control", "oom_kill "),
-		LimitHits: count("memory.events", "oom ") + count("memory/memory.failcnt", "") + count("memory/memory.memsw.failcnt", ""),
-	}
+	kills := count("memory.events", "oom_kill ") + count("memory/memory.oom_control", "oom_kill ")
+	readV1 := func(file string) int64 { return count("memory/"+file, "") }
+	return cells.OOM{Kills: kills, LimitHits: count("memory.events", "oom ") + cells.LimitHitsV1(readV1, kills)}
 }
 
 // WhyKilled explains the kills between two results of ReadOOM, in words that follow "was killed because". It returns "" if there

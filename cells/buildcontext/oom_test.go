@@ -12,6 +12,15 @@ func TestWhyKilled(t *testing.T) {
 	const ownLimit, shortage = "the build exceeded its memory limit of 64 MiB: increase it with -m", "its cell ran out of memory"
 	const v1Kill = "oom_kill_disable 0\nunder_oom 0\noom_kill 2\n"
 	before := cells.OOM{Kills: 1, LimitHits: 3}
+	uncounted := func(peak string) map[string]string {
+		return map[string]string{
+			"memory/memory.oom_control":              v1Kill,
+			"memory/memory.failcnt":                  "3\n",
+			"memory/memory.memsw.failcnt":            "0\n",
+			"memory/memory.memsw.limit_in_bytes":     "67108864\n",
+			"memory/memory.memsw.max_usage_in_bytes": peak + "\n",
+		}
+	}
 
 	for name, c := range map[string]struct {
 		files map[string]string
@@ -25,6 +34,8 @@ func TestWhyKilled(t *testing.T) {
 		"v1, its own limit": {map[string]string{
 			"memory/memory.oom_control": v1Kill, "memory/memory.failcnt": "3\n", "memory/memory.memsw.failcnt": "70\n",
 		}, ownLimit},
+		"v1 without a count, its own limit": {uncounted("67108864"), ownLimit},
+		"v1 without a count, the cell":      {uncounted("33554432"), shortage},
 	} {
 		cgroup := fstest.MapFS{}
 		for file, text := range c.files {

@@ -175,8 +175,10 @@ func (r *Runtime) oom(guid string) (oom cells.OOM, err error) {
 		return oom, err
 	}
 
-	withSwap, _ := cgroupNumber(r.cgroupFile(guid, "memory", "memory.memsw.failcnt")) // see swapAccounting
-	withoutSwap, err := cgroupNumber(r.cgroupFile(guid, "memory", "memory.failcnt"))
-	oom.LimitHits = withSwap + withoutSwap
-	return oom, err
+	read := func(file string) int64 {
+		n, _ := cgroupNumber(r.cgroupFile(guid, "memory", file)) // some files need swapAccounting
+		return n
+	}
+	oom.LimitHits = cells.LimitHitsV1(read, oom.Kills)
+	return oom, nil
 }
