@@ -142,7 +142,7 @@ var decided = map[reflect.Type]struct{ checked, own string }{
 			"Fences Leases Lapses", // only read from the cells that a volume's record names
 	},
 	reflect.TypeFor[app.Instance](): {
-		checked: "ID App Index Revision Cell State Stray IP Host Ports Task",
+		checked: "ID App Index Revision Cell State Stray IP Host Ports Task Obstacle Irreplaceable",
 		own: "GUID Since Unready Draining Stopping NotListening Health PausedFor Sleep HookFailure OpenRequests DrainUntil Crashes Reason " +
 			"Cause RetryAt Pull MemoryMB DiskMB Listeners ClosedPorts MemoryBytes CPUPercent DiskBytes ContainerStatus Settling Survey " +
 			"RecentFailures MemoryGrowth NoClients SnapshotHookFailed",

@@ -57,6 +57,8 @@ func (o *Objections) checkInstances(r *wire.CellReport, given Given) []app.Insta
 		seen[in.ID] = true
 		kept = append(kept, *in)
 		in = &kept[len(kept)-1] // only the copy is corrected
+		in.Obstacle = ""        // only the brain knows these
+		in.Irreplaceable = false
 
 		if !known && !in.Stray && !given.FirstReport {
 			o.add("instance %.80q was never placed on the cell, so it counts as a stray", in.Name())
