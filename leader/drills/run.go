@@ -24,6 +24,10 @@ const (
 	retryDelay     = time.Hour // after a drill that was cancelled, or couldn't be recorded
 	drillTimeout   = 12 * time.Hour
 	removalTimeout = 2 * time.Minute
+
+	// interruptionDelay is how long a failure waits to be recorded. A brain that stops may cut the check's session before the drill's
+	// context ends, which says nothing about the backup.
+	interruptionDelay = time.Second
 )
 
 // recovery removes the fork of a drill whose leader has stopped. Its state says whether the drill was recorded as passed.
@@ -134,6 +138,9 @@ func (s *Set) run(ctx context.Context, who app.Principal, d app.Drill, progress 
 	s.awaitRemoval(ctx, s.removeForks(ctx, d.Project, "to make room for the next drill"))
 	recovery.Checkpoint(ctx, false)
 	r := s.try(ctx, d, progress)
+	if r.failure != "" {
+		backoff.Sleep(ctx, interruptionDelay)
+	}
 	if ctx.Err() != nil {
 		s.removeForks(context.WithoutCancel(ctx), d.Project, "because it was interrupted")
 		return r, ctx.Err()
