@@ -1,6 +1,8 @@
 package api
 
 import (
+	"cmp"
+	"encoding/json"
 	"net/http"
 
 	"lattice/app"
@@ -88,6 +90,14 @@ var (
 		Summary: "Begin a release whose changes the client makes. The brain undoes them if the release fails.",
 		Returns: "The release. Its ID is empty if it would change neither an app nor the source.",
 	}).naming(func(r app.ReleaseRequest) Subjects { return worksIn(r.Project) })
+	ExecuteRelease = declare[app.ReleasePlan, json.RawMessage]("logs.executeRelease", "POST /deploys/execute", Operation{
+		Role:     Editors,
+		Scope:    ByBody,
+		Audit:    Unaudited,
+		Produces: JSONLines,
+		Summary:  "Have the leader carry out the plan of a release that has begun, and end the release. Only `ltc` can make such a plan.",
+		Returns:  "A stream with the progress, in the format of `ltc`. The work goes on if the client disconnects, and a report interrupts it.",
+	}).naming(func(p app.ReleasePlan) Subjects { return worksIn(cmp.Or(p.Projects...)) }) // a key only finds its user's releases
 	ReportRelease = declare[app.ReleaseReport, None]("logs.reportRelease", "POST /deploys/:id/report", Operation{
 		Role:    Editors,
 		Scope:   ByDeploy,

@@ -4202,6 +4202,36 @@ paths:
         "409": {$ref: '#/components/responses/Conflict'}
         "422": {$ref: '#/components/responses/UnprocessableEntity'}
         default: {$ref: '#/components/responses/Error'}
+  /deploys/execute:
+    post:
+      tags: [logs]
+      operationId: executeRelease
+      summary: Have the leader carry out the plan of a release that has begun, and end the release
+      description: |-
+        Only `ltc` can make such a plan.
+
+        For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ReleasePlan'}
+      responses:
+        "200":
+          description: A stream with the progress, in the format of `ltc`. The work goes on if the client disconnects, and a report interrupts it.
+          content:
+            application/x-ndjson:
+              schema: {}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
   /deploys/{id}/report:
     post:
       tags: [logs]
@@ -13242,6 +13272,22 @@ components:
         note:
           description: what would undo an edit.
           type: string
+    ReleasePlan:
+      description: A ReleasePlan asks the leader to make the changes of releases that have begun.
+      type: object
+      properties:
+        key:
+          description: of the releases.
+          type: string
+        projects:
+          description: of the releases.
+          type: [array, "null"]
+          items: {type: string}
+        plan:
+          description: '`plan` is in the format of ltc, which may change with each version.'
+          anyOf:
+            - {}
+            - {type: "null"}
     ReleaseProgress:
       description: |-
         ReleaseProgress says how far a client has come with a release.

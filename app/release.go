@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -66,6 +67,15 @@ func NewEditKey() string { return editKeyPrefix + rand.Text() }
 // IsEditKey reports whether a key is from NewEditKey.
 func IsEditKey(key string) bool { return strings.HasPrefix(key, editKeyPrefix) }
 
+// A ReleasePlan asks the leader to make the changes of releases that have begun.
+type ReleasePlan struct {
+	Key      string   `json:"key"`      // of the releases
+	Projects []string `json:"projects"` // of the releases
+
+	// Plan is in the format of ltc, which may change with each version.
+	Plan json.RawMessage `json:"plan"`
+}
+
 // A ReleaseReport is a client's message about the release that it carries out.
 type ReleaseReport struct {
 	Progress ReleaseProgress `json:"progress"`        // how far the client has come
@@ -92,7 +102,7 @@ type ProjectRollback struct {
 	RestoreData bool   `json:"restore_data,omitempty"` // also roll the volumes back to their snapshots
 }
 
-// IsLocal reports whether the engine of such a deploy runs in a client, rather than on the brain.
+// IsLocal reports whether a client plans such a deploy from its own files, rather than the brain.
 func (t DeployTrigger) IsLocal() bool { return t == TriggerUp || t == TriggerApply }
 
 // BringsSource reports whether such a deploy has its own source, rather than an earlier release's.

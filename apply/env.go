@@ -16,6 +16,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"runtime/debug"
 	"slices"
 	"time"
 
@@ -150,4 +151,15 @@ func IgnoreNotFound(err error) error {
 		return nil
 	}
 	return err
+}
+
+// Guard returns the error of work, or a Failure if work panics. The leader carries out plans that users have sent, and must outlive a
+// malformed one.
+func Guard(work func() error) (err error) {
+	defer func() {
+		if bug := recover(); bug != nil {
+			err = &Failure{Kind: Failed, Err: fmt.Errorf("internal error: %v", bug), Hint: "please report this:\n" + string(debug.Stack())}
+		}
+	}()
+	return work()
 }

@@ -41,6 +41,11 @@ func (e *Env) Reserve(ctx context.Context, projects []string) (*Reservation, err
 	return r, nil
 }
 
+// ReservationUntil returns the reservation of a release that has begun, and lasts until cancelled ends. Only During may be called.
+func ReservationUntil(cancelled context.Context) *Reservation {
+	return &Reservation{granted: cancelled}
+}
+
 // ReleaseKey returns the key for the releases of a new plan. r may be nil.
 func (r *Reservation) ReleaseKey() string {
 	if r == nil {

@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"net/http"
 
@@ -27,7 +28,12 @@ func (c *Client) PlanDeploy(ctx context.Context, r app.DeployRequest) (app.Deplo
 
 // FollowDeploy passes the output of a deploy to print, in whole lines, and returns the finished deploy.
 func (c *Client) FollowDeploy(ctx context.Context, id string, print func(text string)) (app.Deploy, error) {
-	var last app.DeployOutput
+	return c.FollowDeployFrom(ctx, id, 0, print)
+}
+
+// FollowDeployFrom is FollowDeploy without the output before an offset.
+func (c *Client) FollowDeployFrom(ctx context.Context, id string, offset int64, print func(text string)) (app.Deploy, error) {
+	last := app.DeployOutput{Offset: offset}
 	err := RetryStream(ctx, func(ctx context.Context) error {
 		for {
 			next, err := call(ctx, c, api.GetDeployOutput.At(id).With("wait", true).With("offset", last.Offset), nil)
@@ -114,6 +120,34 @@ func (c *Client) BeginRelease(ctx context.Context, r app.ReleaseRequest) (app.De
 	r.Migrations = nil // a brain of version 0.3.0 knows neither field
 	r.Converting = nil
 	return call(ctx, c, api.BeginRelease, r)
+}
+
+// ExecuteRelease has the leader carry out a plan, and calls fn with each line of its progress until that returns an error. id is one of
+// the plan's releases. If ctx ends as for Ctrl-C, it interrupts the work, and still passes on the remaining lines. The error is an
+// ErrUnavailable if the work may be going on.
+func (c *Client) ExecuteRelease(ctx context.Context, p app.ReleasePlan, id string, fn func(json.RawMessage) error) error {
+	following, leave := context.WithCancel(context.WithoutCancel(ctx))
+	defer leave()
+
+	begun := make(chan struct{})
+	defer context.AfterFunc(ctx, func() {
+		defer leave()
+		patient, stop := context.WithTimeout(following, CancelPatience)
+		defer stop()
+
+		select {
+		case <-begun:
+		case <-patient.Done():
+		}
+		if IsInterrupted(ctx) {
+			err := c.ReportRelease(patient, id, app.ReleaseReport{Progress: app.ReleaseAbandoned})
+			if !errors.Is(err, app.ErrUnavailable) {
+				<-patient.Done()
+			}
+		}
+	})()
+
+	return c.streamLines(following, api.ExecuteRelease.Target, p, func(http.Header) { close(begun) }, decodeLine(fn))
 }
 
 // ReportRelease renews or ends a release from BeginRelease. The error is an ErrConflict if the brain has given it up.

@@ -22,6 +22,7 @@ import (
 const (
 	maxLoginBody = 16 << 10 // limit for requests that anyone can send
 	maxBody      = 1 << 20  // limit for users' requests, and for joining
+	maxPlanBody  = 8 << 20  // limit for the plan of a release, which has each app several times
 	maxCellBody  = 16 << 20 // limit for cells' requests
 )
 
@@ -31,6 +32,8 @@ const bodyTimeout = 30 * time.Second
 // bodyLimit returns how many bytes the caller may send in a request body.
 func bodyLimit(c *gin.Context) int64 {
 	switch _, authenticated := c.Get(callerContextKey); {
+	case callerOf(c).Role != "" && c.FullPath() == api.ExecuteRelease.Pattern:
+		return maxPlanBody
 	case callerOf(c).Role != "":
 		return maxBody
 	case authenticated:

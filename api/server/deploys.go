@@ -40,6 +40,9 @@ type Deploys interface {
 	Begin(ctx context.Context, r app.ReleaseRequest) (app.Deploy, error)
 	Report(ctx context.Context, id string, r app.ReleaseReport) error
 
+	// AcceptPlan takes over the caller's releases with the plan's key. Unless it fails, the caller must run the result.
+	AcceptPlan(ctx context.Context, p app.ReleasePlan) (Execution, error)
+
 	// RollBack begins a rollback with the caller's rights. Before it returns, it calls check for each app that would change.
 	RollBack(ctx context.Context, r app.ProjectRollback, check func(before, after app.App) error) (app.Deploy, error)
 	PlanRollBack(ctx context.Context, r app.ProjectRollback, check func(before, after app.App) error) (app.DeployPlan, error)
@@ -55,6 +58,12 @@ type Deploys interface {
 
 	// Hold keeps commits that don't change an app from undoing its rollback.
 	Hold(app string) error
+}
+
+// An Execution is a plan that the leader has accepted.
+type Execution interface {
+	// Run carries out the plan, passes its progress to send, and ends its releases. It stops when permitted ends, but outlasts watched.
+	Run(permitted, watched context.Context, send func(any)) error
 }
 
 func (s *server) listDeploys(c *gin.Context) ([]app.Deploy, error) {
@@ -111,6 +120,24 @@ func (s *server) beginRelease(c *gin.Context, r app.ReleaseRequest) (app.Deploy,
 		return app.Deploy{}, nil
 	}
 	return s.cfg.Deploys.Begin(c.Request.Context(), r)
+}
+
+func (s *server) executeRelease(c *gin.Context, p app.ReleasePlan) {
+	if s.cfg.Deploys == nil {
+		s.respondError(c, app.Invalid("this brain keeps no releases"))
+		return
+	}
+	execution, err := s.cfg.Deploys.AcceptPlan(c.Request.Context(), p)
+	if err != nil {
+		s.respondError(c, err)
+		return
+	}
+
+	permitted, stop := s.operationContext(c, true)
+	defer stop()
+	s.stream(c, func(watched context.Context, out *stream) error {
+		return execution.Run(permitted, watched, func(v any) { _ = send(out, v) }) // if it fails, watched ends
+	})
 }
 
 func (s *server) reportRelease(c *gin.Context, r app.ReleaseReport) error {

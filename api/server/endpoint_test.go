@@ -19,6 +19,8 @@ func TestDeclarationsAreComplete(t *testing.T) {
 	const maxOwnChecks = 15
 	routes := new(server).routes()
 	unaudited := []*api.Operation{api.PlanDeploy.Operation, api.BeginRelease.Operation, api.ReportRelease.Operation}
+	unaudited = append(unaudited, api.ExecuteRelease.Operation) // each of its changes is a request of its own
+
 	unaudited = append(unaudited, api.DraftNewApp.Operation, api.DraftAppUpdate.Operation, api.ReserveRelease.Operation) // they change nothing
 	var ownChecks []string
 	for _, op := range api.Operations() {

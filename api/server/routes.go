@@ -174,6 +174,7 @@ func (s *server) routes() []route {
 		noBodies(api.CancelDeploy, s.cancelDeploy),
 		withInput(api.ReserveRelease, (*server).reserveRelease),
 		inOut(api.BeginRelease, s.beginRelease),
+		withInput(api.ExecuteRelease, (*server).executeRelease),
 		inOnly(api.ReportRelease, s.reportRelease),
 		inOut(api.RollBackProject, s.rollBackProject),
 		inOut(api.DryRunRollBackProject, s.planProjectRollback),

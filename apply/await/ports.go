@@ -18,9 +18,14 @@ func (w *PortWarnings) Update(p apply.Progress, s app.Status) {
 	}
 
 	for _, text := range WrongPorts(s) {
-		if _, said := w.said.LoadOrStore(text, true); !said {
-			p.Warn("%s", text)
-		}
+		w.Warn(p, text)
+	}
+}
+
+// Warn passes a warning on to p, unless it has done so before.
+func (w *PortWarnings) Warn(p apply.Progress, text string) {
+	if _, said := w.said.LoadOrStore(text, true); !said {
+		p.Warn("%s", text)
 	}
 }
 

@@ -165,7 +165,7 @@ func InOrder(ctx context.Context, services []app.Status, waitsFor func(a, b *app
 				<-done[j]
 			}
 			if ctx.Err() == nil {
-				errs[i] = do(services[i])
+				errs[i] = apply.Guard(func() error { return do(services[i]) })
 			}
 		})
 	}

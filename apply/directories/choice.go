@@ -47,33 +47,33 @@ func (b *binder) checkKeepMounted() error {
 	return nil
 }
 
-// A turnChooser shows the directories that could become volumes, and lets the user choose.
-type turnChooser struct {
+// A conversionChooser shows the directories that could become volumes, and lets the user choose.
+type conversionChooser struct {
 	*apply.Env
 	preview bool
 	bytes   map[string]int64 // chosen so far, by cell
 }
 
 // choose reports whether a directory should become a volume. It stops no service.
-func (c turnChooser) choose(ctx context.Context, t directoryTurn) (bool, error) {
+func (ch conversionChooser) choose(ctx context.Context, c Conversion) (bool, error) {
 	refuse := func(err error) error {
 		return &apply.Failure{
 			Kind: apply.Failed,
-			Err:  fmt.Errorf("can't turn %s into a volume: %w", t.name, err),
-			Hint: "the project is unchanged; to leave that directory out, add --keep-mounted " + apply.ShellWord(t.name),
+			Err:  fmt.Errorf("can't turn %s into a volume: %w", c.Name, err),
+			Hint: "the project is unchanged; to leave that directory out, add --keep-mounted " + apply.ShellWord(c.Name),
 		}
 	}
-	cells, err := c.Brain.Cells(ctx)
-	i := slices.IndexFunc(cells, func(o api.CellStatus) bool { return o.ID == t.cell && o.State == app.CellAlive && !o.Draining })
+	cells, err := ch.Brain.Cells(ctx)
+	i := slices.IndexFunc(cells, func(o api.CellStatus) bool { return o.ID == c.Cell && o.State == app.CellAlive && !o.Draining })
 	if i < 0 {
 		if err != nil {
 			return false, err
 		}
-		return false, refuse(fmt.Errorf("cell %s, which has it, is down or drained", t.cell))
+		return false, refuse(fmt.Errorf("cell %s, which has it, is down or drained", c.Cell))
 	}
 
-	c.Progress.Info("Measuring %s", t.name)
-	result, err := runHelper(ctx, c.Env, t.helper([]app.Volume{t.from}, "size", t.from.Path, helperResult), helperResult)
+	ch.Progress.Info("Measuring %s", c.Name)
+	result, err := runHelper(ctx, ch.Env, c.helper([]app.Volume{c.From}, "size", c.From.Path, helperResult), helperResult)
 	if err != nil {
 		return false, refuse(err)
 	}
@@ -82,21 +82,21 @@ func (c turnChooser) choose(ctx context.Context, t directoryTurn) (bool, error) 
 		return false, refuse(err)
 	}
 	if size < 0 {
-		c.Progress.Info("note: %s stays mounted, because it isn't a directory", t.name)
+		ch.Progress.Info("note: %s stays mounted, because it isn't a directory", c.Name)
 		return false, nil
 	}
 
-	c.Progress.Info("%s on cell %s has %s.", t.name, t.cell, human.Size(size))
-	mustAsk := c.Ask != nil && !c.Force && !c.preview
-	if mustAsk && !c.Ask(fmt.Sprintf("Turn %s into a volume? Its services stop while it is copied.", t.name)) {
+	ch.Progress.Info("%s on cell %s has %s.", c.Name, c.Cell, human.Size(size))
+	mustAsk := ch.Ask != nil && !ch.Force && !ch.preview
+	if mustAsk && !ch.Ask(fmt.Sprintf("Turn %s into a volume? Its services stop while it is copied.", c.Name)) {
 		return false, nil
 	}
 
-	c.bytes[t.cell] += size - t.leftover.Bytes
-	err = errors.Join(checkRoom(cells[i].Cell, c.bytes[t.cell]), c.checkNoTasks(ctx, t))
+	ch.bytes[c.Cell] += size - c.Leftover.Bytes
+	err = errors.Join(checkRoom(cells[i].Cell, ch.bytes[c.Cell]), ch.checkNoTasks(ctx, c))
 	switch {
-	case err != nil && c.preview: // the user still wants to see the other sizes
-		c.Progress.Warn("%v", refuse(err))
+	case err != nil && ch.preview: // the user still wants to see the other sizes
+		ch.Progress.Warn("%v", refuse(err))
 	case err != nil:
 		return false, refuse(err)
 	}
@@ -116,10 +116,10 @@ func checkRoom(c app.Cell, bytes int64) error {
 }
 
 // checkNoTasks returns an error if a task could write to the original during or after the copy.
-func (c turnChooser) checkNoTasks(ctx context.Context, t directoryTurn) error {
-	tasks, err := c.Brain.Tasks(ctx)
+func (ch conversionChooser) checkNoTasks(ctx context.Context, c Conversion) error {
+	tasks, err := ch.Brain.Tasks(ctx)
 	for _, task := range tasks {
-		if task.State != app.Completed && slices.ContainsFunc(task.App.WrittenData(0), t.from.Data("", 0).Overlaps) {
+		if task.State != app.Completed && slices.ContainsFunc(task.App.WrittenData(0), c.From.Data("", 0).Overlaps) {
 			return fmt.Errorf("the task %s writes to it: wait until that has ended", task.Name)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"slices"
 	"strings"
 
@@ -20,7 +19,7 @@ import (
 // except the brain's own clone of a repository.
 func (b *binder) mayHaveMovedFiles(d *directory) bool {
 	isClone := b.Source.Repository != "" && b.Source.Host == string(app.TriggerGit)
-	if d.stored.ID == "" || d.turned || isClone {
+	if d.stored.ID == "" || d.converted || isClone {
 		return false
 	}
 
@@ -42,37 +41,26 @@ func (b *binder) checkMoves() error {
 	return nil
 }
 
-// Moves yields the path of each directory that is converted, and the apps that use it.
-func (l Layout) Moves() iter.Seq2[string, []string] {
-	return func(yield func(string, []string) bool) {
-		for _, t := range l.turns {
-			if !yield(t.from.Source, t.users) {
-				return
-			}
-		}
-	}
-}
-
 // ConvertingApps returns the apps that have to stop while their directories are converted.
-func (l Layout) ConvertingApps() (names []string) {
-	for _, t := range l.turns {
-		names = append(names, t.users...)
+func ConvertingApps(conversions []Conversion) (names []string) {
+	for _, c := range conversions {
+		names = append(names, c.Users...)
 	}
 	return names
 }
 
-// Convert copies the directories that l converts into their volumes. The apps that use them must have stopped.
-func Convert(ctx context.Context, e *apply.Env, l Layout) error {
+// Convert copies directories into their volumes. The apps that use them must have stopped.
+func Convert(ctx context.Context, e *apply.Env, conversions []Conversion) error {
 	var filled []app.VolumeKey
-	for _, t := range l.turns {
-		if err := turnIntoVolume(ctx, e, t); err != nil {
+	for _, c := range conversions {
+		if err := copyIntoVolume(ctx, e, c); err != nil {
 			return &apply.Failure{
 				Kind: apply.Failed,
-				Err:  fmt.Errorf("copy %s into the volume %s: %w", t.from.Source, t.to.Source, err),
+				Err:  fmt.Errorf("copy %s into the volume %s: %w", c.From.Source, c.To.Source, err),
 				Hint: "the directory is unchanged, and the services go back to it: try again",
 			}
 		}
-		filled = append(filled, t.key())
+		filled = append(filled, c.key())
 	}
 	return checkConverting(ctx, e, filled)
 }

@@ -157,7 +157,7 @@ func (b *binder) packVolume(holder *directory) (string, error) {
 	var files archive.Files
 	var err error
 	switch parts := b.partsOf(holder); {
-	case holder.turned, len(parts) == 0: // the files of a turned directory are older than the volume's
+	case holder.converted, len(parts) == 0: // the files of a converted directory are older than the volume's
 		files, err = archive.PackNothing()
 	case len(parts) == 1 && parts[0].Subpath == "":
 		files.Digest, err = b.Uploads.PackDir(app.Volume{Folder: holder.Source, Path: holder.Path}, holder.Dir)

@@ -18,8 +18,8 @@ func (l Layout) HostConversions(a *app.App, state apply.State) app.Conversions {
 	for _, v := range state.Volumes {
 		volumes = append(volumes, v.StoredVolume)
 	}
-	for _, t := range l.turns {
-		volumes = append(volumes, app.StoredVolume{VolumeKey: t.key(), ComposeName: t.to.ComposeName, Directory: true})
+	for _, c := range l.Conversions {
+		volumes = append(volumes, app.StoredVolume{VolumeKey: c.key(), ComposeName: c.To.ComposeName, Directory: true})
 	}
 	return slices.DeleteFunc(app.ConversionsFor(a, slices.Values(volumes)), func(c app.Conversion) bool { return !c.IsOfHost() })
 }
@@ -37,7 +37,7 @@ func (b *binder) placeHostPaths() error {
 		case i >= 0:
 			b.note("the services see the volume %s in place of %s", converted[i].Volume, converted[i].Name)
 		case mode == source.VolumeDirectories && m.Writable() && m.app.Compose:
-			err = b.planHostTurn(m)
+			err = b.planHostConversion(m)
 		}
 		if err != nil {
 			return err
@@ -75,8 +75,8 @@ func (b *binder) hostMounts() (all []hostMount) {
 	return all
 }
 
-// planHostTurn adds a directoryTurn for a host path, or says why the path stays mounted.
-func (b *binder) planHostTurn(m hostMount) error {
+// planHostConversion adds a Conversion for a host path, or says why the path stays mounted.
+func (b *binder) planHostConversion(m hostMount) error {
 	if b.keepsMounted(m.Path) {
 		return nil
 	}
@@ -87,23 +87,23 @@ func (b *binder) planHostTurn(m hostMount) error {
 	}
 
 	sum := sha256.Sum256([]byte(m.Path))
-	t := directoryTurn{
-		name:       m.Path,
-		cell:       cell,
-		project:    app.ProjectOf(m.app.Name),
-		privileged: b.hasPrivilegedWriter(m),
-		from:       app.Volume{Source: m.Path, ReadOnly: true},
-		to: app.Volume{
+	c := Conversion{
+		Name:       m.Path,
+		Cell:       cell,
+		Project:    app.ProjectOf(m.app.Name),
+		Privileged: b.hasPrivilegedWriter(m),
+		From:       app.Volume{Source: m.Path, ReadOnly: true},
+		To: app.Volume{
 			Source:      fmt.Sprintf("host_%.40s-%x", compose.DirVolumeName("/", m.Path), sum[:4]),
 			ComposeName: app.Conversion{Name: m.Path, Cell: cell}.ComposeName(),
 		},
 	}
-	if v := apply.FindVolume(b.state.Volumes, t.key()); v.ID != "" && !isUnfinished(v, t.to.ComposeName) {
+	if v := apply.FindVolume(b.state.Volumes, c.key()); v.ID != "" && !isUnfinished(v, c.To.ComposeName) {
 		return apply.Fail(apply.BadInput, fmt.Errorf("can't turn %s into a volume, because %s already exists: "+
 			"if you no longer need it, run 'ltc volume remove %[2]s'", m.Path, v.VolumeKey))
 	}
 
-	_, err := b.offerTurn(t)
+	_, err := b.offerConversion(c)
 	return err
 }
 

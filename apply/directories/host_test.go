@@ -33,7 +33,7 @@ func TestWhichHostPathsBecomeVolumes(t *testing.T) {
 		}, "have data there] <nil> []"},
 	} {
 		b := loadBinds(t, source.VolumeDirectories, "services: {db: {image: box, volumes: ["+c.mounts+"]}}")
-		b.choose = func(t directoryTurn) (bool, error) { return t.name != "/s/no", nil }
+		b.choose = func(c Conversion) (bool, error) { return c.Name != "/s/no", nil }
 		a := b.Specs[0].App
 		b.state.Apps = []app.Status{{App: a, HostPaths: app.HostPaths{}.Record(&a, 0, app.Cell{ID: "a"}, false)}}
 		if c.change != nil {
@@ -42,8 +42,8 @@ func TestWhichHostPathsBecomeVolumes(t *testing.T) {
 
 		err := b.place()
 		var names []string
-		for _, turn := range b.layout.turns {
-			names = append(names, turn.name)
+		for _, conversion := range b.layout.Conversions {
+			names = append(names, conversion.Name)
 		}
 		if got := fmt.Sprint(b.layout.Reminders, err, names); !strings.HasSuffix(got, c.want) {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
@@ -78,14 +78,14 @@ func TestAConversionNeedsRoom(t *testing.T) {
 }
 
 func TestAConversionKeepsARestoredLeftover(t *testing.T) {
-	place := func(volumes ...app.VolumeStatus) ([]directoryTurn, error) {
+	place := func(volumes ...app.VolumeStatus) ([]Conversion, error) {
 		b := loadBinds(t, source.VolumeDirectories, "services: {db: {image: box, volumes: [/s/a:/a]}}")
-		b.choose = func(directoryTurn) (bool, error) { return true, nil }
+		b.choose = func(Conversion) (bool, error) { return true, nil }
 		a := b.Specs[0].App
 		b.state.Apps = []app.Status{{App: a, HostPaths: app.HostPaths{}.Record(&a, 0, app.Cell{ID: "a"}, false)}}
 		b.state.Volumes = volumes
 		err := b.place()
-		return b.layout.turns, err
+		return b.layout.Conversions, err
 	}
 
 	first, err := place()
@@ -94,14 +94,14 @@ func TestAConversionKeepsARestoredLeftover(t *testing.T) {
 	}
 
 	var leftover app.VolumeStatus
-	leftover.StoredVolume = app.StoredVolume{ID: "left", VolumeKey: first[0].key(), ComposeName: first[0].to.ComposeName}
+	leftover.StoredVolume = app.StoredVolume{ID: "left", VolumeKey: first[0].key(), ComposeName: first[0].To.ComposeName}
 	leftover.Converting = app.Converting{Path: "/s/a", ToVolume: true}
-	if turns, err := place(leftover); err != nil || len(turns) != 1 || turns[0].leftover.ID != "left" {
-		t.Errorf("got %+v and error %v, want the partial copy to be replaced", turns, err)
+	if planned, err := place(leftover); err != nil || len(planned) != 1 || planned[0].Leftover.ID != "left" {
+		t.Errorf("got %+v and error %v, want the partial copy to be replaced", planned, err)
 	}
 
 	leftover.Converting.Writer = app.WrittenByRestore
-	if turns, err := place(leftover); !strings.Contains(fmt.Sprint(err), "was restored") || len(turns) > 0 {
-		t.Errorf("got %+v and error %v, want a refusal", turns, err)
+	if planned, err := place(leftover); !strings.Contains(fmt.Sprint(err), "was restored") || len(planned) > 0 {
+		t.Errorf("got %+v and error %v, want a refusal", planned, err)
 	}
 }

@@ -170,7 +170,7 @@ func (b *binder) nameVolume(d *directory) error {
 	for _, source := range b.namesFor(d) {
 		key := d.key(source)
 		v := apply.FindVolume(b.state.Volumes, key)
-		unfinished := d.turned && isUnfinished(v, d.turnedName())
+		unfinished := d.converted && isUnfinished(v, d.convertedName())
 		planned := slices.ContainsFunc(b.directories, func(o *directory) bool { return o.volume != "" && o.key(o.volume) == key })
 		recorded := slices.ContainsFunc(b.records[d.project], func(r app.DirectoryUse) bool {
 			return r.Volume == source && r.Name != d.name && r.Name != ""
@@ -227,8 +227,8 @@ func (b *binder) mountsFor(d *directory, u bindUse) (mounts []app.Volume, holder
 			v.CopyOf = holder.name
 		}
 		v.NoCopy = holder.forked // see fork.IsCopyOfMount
-		if holder.turned {
-			v.ComposeName = holder.turnedName()
+		if holder.converted {
+			v.ComposeName = holder.convertedName()
 		}
 		mounts = append(mounts, v)
 		holders = append(holders, holder)

@@ -17,7 +17,7 @@ type localData struct {
 	directories []*directory
 
 	empty   map[string]bool // by path without links: the directories of the files and the records that have no data here
-	carried []app.Data      // the data that a directoryTurn moves into a volume
+	carried []app.Data      // the data that a Conversion moves into a volume
 }
 
 // A DataLoss is data that services would no longer see, although the files don't remove its mount.
@@ -89,7 +89,7 @@ func (d *directory) standsFor(r app.DirectoryUse, all []*directory) bool {
 	}
 	recorded := &directory{project: d.project, name: r.Name}
 	named := slices.ContainsFunc(all, func(o *directory) bool { return o.project == d.project && o.name == r.Name && len(o.uses) > 0 })
-	hasOwnData := d.stored.ID != "" || d.turned
+	hasOwnData := d.stored.ID != "" || d.converted
 	return !hasOwnData && (recorded.contains(d) || (d.contains(recorded) && !named))
 }
 

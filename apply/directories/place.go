@@ -25,12 +25,10 @@ type Layout struct {
 	Notes     []string // on what is mounted or copied
 	Reminders []string // notes that say why edits here have no effect, so they are always reported
 
-	local localData
-	turns []directoryTurn
-}
+	Conversions []Conversion // that the deploy has to make first
 
-// MovesData reports whether directories have to be converted to volumes.
-func (l Layout) MovesData() bool { return len(l.turns) > 0 }
+	local localData
+}
 
 // A binder decides for each bind of a project's services whether it is mounted or copied.
 type binder struct {
@@ -40,8 +38,8 @@ type binder struct {
 	state apply.State
 	cell  *localCell // nil: this machine has none, or the user may not mount anything
 
-	clusterSettings app.VolumeSettings                // only set with cell
-	choose          func(directoryTurn) (bool, error) // for source.VolumeDirectories; see turnChooser
+	clusterSettings app.VolumeSettings             // only set with cell
+	choose          func(Conversion) (bool, error) // for source.VolumeDirectories; see conversionChooser
 
 	// Set by place:
 	blocked     []blockedMount
@@ -54,9 +52,9 @@ type binder struct {
 
 // A mounting is how a source of binds is mounted. The zero value means that it is copied.
 type mounting struct {
-	cell    string
-	volumes map[bool]app.Volume // by ReadOnly, and without Path
-	turned  bool                // the directory has been turned into a volume, and is neither mounted nor copied
+	cell      string
+	volumes   map[bool]app.Volume // by ReadOnly, and without Path
+	converted bool                // the directory has been turned into a volume, and is neither mounted nor copied
 }
 
 // Place confines the files of f, adapts them to forks, and completes the apps that have binds. Nothing outside f is changed.
@@ -68,8 +66,8 @@ func Place(ctx context.Context, e *apply.Env, f *source.Files, state apply.State
 		return Layout{}, err
 	}
 
-	chooser := turnChooser{e, preview, map[string]int64{}}
-	b := binder{Files: f, state: state, choose: func(t directoryTurn) (bool, error) { return chooser.choose(ctx, t) }}
+	chooser := conversionChooser{e, preview, map[string]int64{}}
+	b := binder{Files: f, state: state, choose: func(c Conversion) (bool, error) { return chooser.choose(ctx, c) }}
 	if f.Source.Directories != "" && len(f.Deferred) > 0 {
 		if b.cell, err = findLocalCell(ctx, e); err != nil {
 			return Layout{}, err
@@ -208,7 +206,7 @@ func (b *binder) remind(format string, args ...any) {
 func (b *binder) decide(d *directory) (mounting, error) {
 	mode := b.Source.Directories
 	if len(d.uses) == 0 || !localpath.IsBelow(d.Source, d.Dir) {
-		return mounting{turned: IsConverted(d.stored)}, nil
+		return mounting{converted: IsConverted(d.stored)}, nil
 	}
 
 	mounted := b.mountOf(d.project, d.Bind)
@@ -216,14 +214,14 @@ func (b *binder) decide(d *directory) (mounting, error) {
 	holder := b.holder(d)
 	switch {
 	case IsConverted(d.stored) && mode != source.MountDirectories:
-		return mounting{turned: true}, b.checkTurned(d, last, wasMounted)
+		return mounting{converted: true}, b.checkConverted(d, last, wasMounted)
 	case IsConverted(d.stored): // the volume is in the way even if some service still mounts the directory
 		mounted = mounting{}
 		wasMounted = false
-	case holder != nil && holder.turned && mode != source.MountDirectories:
+	case holder != nil && holder.converted && mode != source.MountDirectories:
 		return mounting{}, nil
-	case wasMounted && b.shouldTurn(d, last):
-		if err := b.planTurn(d, last); err != nil || d.turned {
+	case wasMounted && b.shouldConvert(d, last):
+		if err := b.planConversion(d, last); err != nil || d.converted {
 			return d.mounting, err
 		}
 	case mode == source.CopyDirectories || mode == "":

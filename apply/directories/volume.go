@@ -13,28 +13,28 @@ import (
 	"lattice/apply/source"
 )
 
-// A directoryTurn copies a mounted directory into a new volume, which the services use from then on.
-type directoryTurn struct {
-	name       string // as in app.Conversion
-	from, to   app.Volume
-	cell       string
-	project    string
-	privileged bool             // only the machine's root may be able to read the files
-	users      []string         // the apps that mount the directory
-	leftover   app.VolumeStatus // the volume of an attempt that didn't get to the end; zero: none
+// A Conversion copies a mounted directory into a new volume, which the services use from then on.
+type Conversion struct {
+	Name       string // as in app.Conversion
+	From, To   app.Volume
+	Cell       string
+	Project    string
+	Privileged bool             // only the machine's root may be able to read the files
+	Users      []string         // the apps that mount the directory
+	Leftover   app.VolumeStatus // the volume of an attempt that didn't get to the end; zero: none
 }
 
-func (t directoryTurn) key() app.VolumeKey { return (&directory{project: t.project}).key(t.to.Source) }
+func (c Conversion) key() app.VolumeKey { return (&directory{project: c.Project}).key(c.To.Source) }
 
 // helper returns the workload of a task on the directory's cell.
-func (t directoryTurn) helper(mounts []app.Volume, args ...string) app.App {
-	a := helperApp(helperName(app.NewGUID(), t.project), t.cell, mounts, args...)
-	a.Privileged = t.privileged
+func (c Conversion) helper(mounts []app.Volume, args ...string) app.App {
+	a := helperApp(helperName(app.NewGUID(), c.Project), c.Cell, mounts, args...)
+	a.Privileged = c.Privileged
 	return a
 }
 
-// turnedName returns the ComposeName of the volume that d is turned into.
-func (d *directory) turnedName() string {
+// convertedName returns the ComposeName of the volume that d is turned into.
+func (d *directory) convertedName() string {
 	return cmp.Or(d.stored.ComposeName, app.Conversion{Name: d.name}.ComposeName())
 }
 
@@ -85,9 +85,9 @@ func (b *binder) remindOfUnconverted() {
 	}
 }
 
-// checkTurned returns an error if either a directory or the volume made from that directory could have the newer data.
+// checkConverted returns an error if either a directory or the volume made from that directory could have the newer data.
 // That is the case if 'up' was interrupted between two services, or a service was rolled back.
-func (b *binder) checkTurned(d *directory, last app.DirectoryUse, wasMounted bool) error {
+func (b *binder) checkConverted(d *directory, last app.DirectoryUse, wasMounted bool) error {
 	if wasMounted && !b.Leaves(last.Name) {
 		return &apply.Failure{
 			Kind: apply.BadInput,
@@ -100,9 +100,9 @@ func (b *binder) checkTurned(d *directory, last app.DirectoryUse, wasMounted boo
 	return nil
 }
 
-// shouldTurn reports whether the mode asks for a volume in place of the mounted directory recorded in last. An upload
+// shouldConvert reports whether the mode asks for a volume in place of the mounted directory recorded in last. An upload
 // would lose the owners of the files, and any data that the services write before being replaced.
-func (b *binder) shouldTurn(d *directory, last app.DirectoryUse) bool {
+func (b *binder) shouldConvert(d *directory, last app.DirectoryUse) bool {
 	if d.file || !d.isWritten() || b.Leaves(last.Name) || b.keepsMounted(d.name) {
 		return false
 	}
@@ -110,9 +110,9 @@ func (b *binder) shouldTurn(d *directory, last app.DirectoryUse) bool {
 	return b.Source.Directories == source.VolumeDirectories || (b.Source.Directories == source.CopyDirectories && isHere)
 }
 
-// planTurn adds a directoryTurn to the files and sets d.turned, unless the user declines.
+// planConversion adds a Conversion to the files and sets d.converted, unless the user declines.
 // The directories in d become parts of its volume.
-func (b *binder) planTurn(d *directory, last app.DirectoryUse) error {
+func (b *binder) planConversion(d *directory, last app.DirectoryUse) error {
 	refuse := func(format string, args ...any) error {
 		return apply.Fail(apply.BadInput, fmt.Errorf("can't turn %s into a volume: %s", d.name, fmt.Sprintf(format, args...)))
 	}
@@ -144,68 +144,68 @@ func (b *binder) planTurn(d *directory, last app.DirectoryUse) error {
 		return refuse("%s", refusal)
 	}
 
-	d.turned = true
+	d.converted = true
 	if err := b.nameVolume(d); err != nil {
 		return err
 	}
 
-	d.turned, err = b.offerTurn(directoryTurn{
-		name:    d.name,
-		cell:    last.Cell,
-		project: d.project,
-		from:    m.volumes[true],
-		to:      app.Volume{Source: d.volume, ComposeName: d.turnedName()},
+	d.converted, err = b.offerConversion(Conversion{
+		Name:    d.name,
+		Cell:    last.Cell,
+		Project: d.project,
+		From:    m.volumes[true],
+		To:      app.Volume{Source: d.volume, ComposeName: d.convertedName()},
 	})
-	if !d.turned {
+	if !d.converted {
 		d.volume = ""
 	}
 	return err
 }
 
-// offerTurn completes t, and adds it to the files if the user agrees.
-func (b *binder) offerTurn(t directoryTurn) (chosen bool, err error) {
-	t.from.Path = "/from"
-	t.to.Path = "/to"
-	t.to.Shared = true
-	t.to.NoCopy = true
-	t.leftover = apply.FindVolume(b.state.Volumes, t.key())
-	if t.leftover.Converting.Writer == app.WrittenByRestore {
+// offerConversion completes c, and adds it to the files if the user agrees.
+func (b *binder) offerConversion(c Conversion) (chosen bool, err error) {
+	c.From.Path = "/from"
+	c.To.Path = "/to"
+	c.To.Shared = true
+	c.To.NoCopy = true
+	c.Leftover = apply.FindVolume(b.state.Volumes, c.key())
+	if c.Leftover.Converting.Writer == app.WrittenByRestore {
 		return false, apply.Fail(apply.BadInput, fmt.Errorf("can't turn %s into a volume, because that would replace the data "+
-			"that was restored to %s: if you no longer need it, run 'ltc volume remove %[2]s'", t.name, t.leftover.VolumeKey))
+			"that was restored to %s: if you no longer need it, run 'ltc volume remove %[2]s'", c.Name, c.Leftover.VolumeKey))
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(b.live)) {
 		a := b.live[name]
-		isConcerned := a.HasGrants() || app.ProjectOf(name) == t.project
-		if isConcerned && mountsPath(a, t.from.Source) {
-			t.users = append(t.users, name)
+		isConcerned := a.HasGrants() || app.ProjectOf(name) == c.Project
+		if isConcerned && mountsPath(a, c.From.Source) {
+			c.Users = append(c.Users, name)
 		}
 	}
 
 	if b.Source.Directories == source.VolumeDirectories {
-		if chosen, err := b.choose(t); !chosen {
-			b.declined = append(b.declined, t.name)
+		if chosen, err := b.choose(c); !chosen {
+			b.declined = append(b.declined, c.Name)
 			return false, err
 		}
 	}
 
-	b.layout.turns = append(b.layout.turns, t)
-	b.layout.local.carried = append(b.layout.local.carried, t.from.Data("", 0))
+	b.layout.Conversions = append(b.layout.Conversions, c)
+	b.layout.local.carried = append(b.layout.local.carried, c.From.Data("", 0))
 	b.note("%s is turned into the volume %s; the directory is left as it is, and changes to it no longer reach the services",
-		t.name, t.key())
+		c.Name, c.key())
 	return true, nil
 }
 
-// turnIntoVolume lets a task copy a directory whose users are stopped.
-func turnIntoVolume(ctx context.Context, e *apply.Env, t directoryTurn) error {
-	e.Progress.Info("Copying %s into the volume %s", t.from.Source, t.to.Source)
-	if t.leftover.ID != "" {
-		if err := e.Brain.RemoveVolume(ctx, t.leftover.ID); err != nil {
+// copyIntoVolume lets a task copy a directory whose users are stopped.
+func copyIntoVolume(ctx context.Context, e *apply.Env, c Conversion) error {
+	e.Progress.Info("Copying %s into the volume %s", c.From.Source, c.To.Source)
+	if c.Leftover.ID != "" {
+		if err := e.Brain.RemoveVolume(ctx, c.Leftover.ID); err != nil {
 			return err
 		}
 	}
 
-	owner := fmt.Sprintf("%d:%d", t.from.Grant.UID, t.from.Grant.GID)
-	_, err := runHelper(ctx, e, t.helper([]app.Volume{t.from, t.to}, "copy", t.from.Path, t.to.Path, owner), "")
+	owner := fmt.Sprintf("%d:%d", c.From.Grant.UID, c.From.Grant.GID)
+	_, err := runHelper(ctx, e, c.helper([]app.Volume{c.From, c.To}, "copy", c.From.Path, c.To.Path, owner), "")
 	return err
 }

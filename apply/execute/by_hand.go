@@ -10,7 +10,6 @@ import (
 	"lattice/app/merge"
 	"lattice/apply"
 	"lattice/apply/plan"
-	"lattice/apply/source"
 )
 
 // rebase adds to s.Want what was changed by hand since the step was planned, for example during a build.
@@ -39,15 +38,20 @@ func rebase(e *apply.Env, s *plan.Step, now app.App) {
 	}
 }
 
-// recordSources updates app.App.Declared of the apps that need no other update, as when a file takes over a setting.
-func (c *convergence) recordSources(ctx context.Context, d *plan.Deployment) error {
-	for _, s := range d.Steps {
-		isUnsent := (s.Action == plan.Keep || s.SecretOnly) && !c.leaves(&s)
-		if !isUnsent || s.Seen == nil || merge.Equal(s.Seen.Declared, s.Want.Declared) {
+// hasNewSource reports whether an app needs no update but of its app.App.Declared, as when a file takes over a setting.
+func (c *convergence) hasNewSource(s plan.Step) bool {
+	isUnsent := (s.Action == plan.Keep || s.SecretOnly) && !c.leaves(&s)
+	return isUnsent && s.Seen != nil && !merge.Equal(s.Seen.Declared, s.Want.Declared)
+}
+
+// recordSources updates the apps that only have a new source.
+func (c *convergence) recordSources(ctx context.Context) error {
+	for _, s := range c.job.Steps {
+		if !c.hasNewSource(s) {
 			continue
 		}
 
-		if err := c.recordSource(ctx, d, s); err == nil {
+		if err := c.recordSource(ctx, s); err == nil {
 			s.Seen.Declared = s.Want.Declared
 		} else if !errors.Is(err, app.ErrForbidden) { // an unchanged app needs no permissions
 			return fmt.Errorf("record the source of %s: %w", s.App, err)
@@ -57,20 +61,13 @@ func (c *convergence) recordSources(ctx context.Context, d *plan.Deployment) err
 }
 
 // recordSource stores s.Want.Declared in the app as it is now.
-func (c *convergence) recordSource(ctx context.Context, d *plan.Deployment, s plan.Step) error {
+func (c *convergence) recordSource(ctx context.Context, s plan.Step) error {
 	now, err := c.Brain.App(ctx, s.App)
 	if err != nil {
 		return err
 	}
-	now.App.Declared = s.Want.Declared
-	if _, err := c.Brain.UpdateApp(ctx, now.App, app.RolloutOptions{}, false); !errors.Is(err, app.ErrInvalid) {
-		return err
-	}
 
-	// A restored brain lacks the files of the apps that it has adopted.
-	if err := source.Upload(ctx, c.Env, &d.Files.Uploads, now.App); err != nil {
-		return err
-	}
+	now.App.Declared = s.Want.Declared
 	_, err = c.Brain.UpdateApp(ctx, now.App, app.RolloutOptions{}, false)
 	return err
 }

@@ -24,17 +24,15 @@ import (
 type convergence struct {
 	*Executor
 	plan.UpOptions
+	job      Job
 	services []*service // in dependency order
+	release  *release   // nil for a start or a restart
 
-	// applying is set for Executor.Run, which leaves unchanged services alone, and then waits for the rest.
-	applying bool
+	restarting     bool // containers that run are stopped, and started again
+	isLeftToLeader bool // the command has lost sight of the job, which the leader goes on with
 
-	restarting bool // containers that run are stopped, and started again
-
-	release  *release // only of Up
-	attached bool     // Up runs in the foreground
-
-	isConverting bool // Up has stopped services to convert their directories
+	onOrdered func(*service) // called before a service's ordered is closed; may be nil
+	ports     await.PortWarnings
 
 	stopped []plan.Handover // whose predecessors this command has stopped
 
@@ -57,31 +55,42 @@ type service struct {
 	rollout  uint64 // the revision that replaces a running revision, or 0
 	startErr error
 
-	ports await.PortWarnings
+	endOrdering func() // closes ordered, once
 }
 
 // errSkipped is the error of a service that didn't start because another one has failed, whose error says why.
 var errSkipped = errors.New("another service has failed")
 
-func newConvergence(e *Executor, d *plan.Deployment, applying bool) *convergence {
-	c := &convergence{Executor: e, UpOptions: d.Options.UpOptions, applying: applying}
-	for i := range d.Steps {
-		if s := &d.Steps[i]; s.IsApp() && (s.Want.Compose || !applying) {
-			c.services = append(c.services, &service{
-				Step:    s,
-				start:   !c.NoStart && !c.leaves(s),
-				ordered: make(chan struct{}),
-				started: make(chan struct{}),
-				done:    make(chan struct{}),
-			})
+func newConvergence(e *Executor, job Job) *convergence {
+	c := &convergence{Executor: e, UpOptions: job.Options, job: job}
+	for i := range job.Steps {
+		step := &job.Steps[i]
+		if !step.IsApp() || (job.Applying && !step.Want.Compose) {
+			continue
 		}
+
+		s := &service{
+			Step:    step,
+			start:   !c.NoStart && !c.leaves(step),
+			ordered: make(chan struct{}),
+			started: make(chan struct{}),
+			done:    make(chan struct{}),
+		}
+		s.endOrdering = sync.OnceFunc(func() { close(s.ordered) })
+		c.services = append(c.services, s)
 	}
 
-	if applying {
+	if job.Applying {
 		c.AwaitHealth = !e.NoWait
-		c.startOnlyChanged(d.Files != nil && d.Files.IsStored())
 	}
 	return c
+}
+
+// endOrdering ends the waits for services that will get no more orders, because the job is over.
+func (c *convergence) endOrdering() {
+	for _, s := range c.services {
+		s.endOrdering()
+	}
 }
 
 // leaves reports whether only the dependencies of a step are wanted.
@@ -165,7 +174,7 @@ func (c *convergence) run(ctx context.Context) {
 
 	for _, s := range c.services {
 		if s.Err == nil && s.start {
-			all.Go(func() { s.Err = c.giveUpAfter(c.awaitWorking(patient, s)) })
+			all.Go(func() { s.Err = c.giveUpAfter(apply.Guard(func() error { return c.awaitWorking(patient, s) })) })
 		}
 	}
 	all.Wait()
@@ -176,7 +185,7 @@ func (c *convergence) giveUpAfter(err error) error {
 	if errors.Is(err, context.Canceled) {
 		return errSkipped
 	}
-	if err != nil && !errors.Is(err, errSkipped) && !c.applying {
+	if err != nil && !errors.Is(err, errSkipped) && !c.job.Applying {
 		c.giveUp()
 	}
 	return err
@@ -200,27 +209,43 @@ func (c *convergence) results() (begun []*plan.Step, failed []error) {
 // waiting while the brain watches the new version of an update. patient ends early if another step fails.
 func (c *convergence) converge(ctx, patient context.Context, s *service) {
 	defer close(s.done)
-	err := c.awaitTurn(ctx, patient, s)
+	restoreTimeout := func() {}
+	defer func() { restoreTimeout() }()
+
+	err := apply.Guard(func() error { return c.awaitTurn(ctx, patient, s) })
 	if errors.Is(err, errSkipped) && ctx.Err() == nil && (s.HasChanges() || !s.IsRunning()) {
 		c.Progress.Info("%s was skipped, because another service has failed.", s.App)
 	}
 	if err == nil && !c.leaves(s.Step) {
-		defer c.useStopTimeout(ctx, s)()
-		err = c.launch(ctx, s)
+		err = apply.Guard(func() error {
+			restoreTimeout = c.useStopTimeout(ctx, s)
+			return c.launch(ctx, s)
+		})
 	}
-	close(s.ordered)
+
+	if c.onOrdered != nil {
+		c.onOrdered(s)
+	}
+	s.endOrdering()
 	if err == nil && s.launched && !c.NoWait {
-		if _, err = s.quietly(c.Env).Service(ctx, s.hasStarted()); err == nil {
-			c.reportStart(s)
-		}
+		err = apply.Guard(func() error { return c.awaitStart(ctx, s) })
 	}
 
 	s.startErr = c.giveUpAfter(err)
 	close(s.started)
 	s.Err = s.startErr
 	if s.rollout != 0 && !c.NoWait && (err == nil || errors.Is(err, errSkipped)) {
-		s.Err = s.quietly(c.Env).Rollout(ctx, s.rollout)
+		s.Err = c.quietly(c.Env, s).Rollout(ctx, s.rollout)
 	}
+}
+
+// awaitStart waits until the containers of a service have started, and reports them.
+func (c *convergence) awaitStart(ctx context.Context, s *service) error {
+	if _, err := c.quietly(c.Env, s).Service(ctx, s.hasStarted()); err != nil {
+		return err
+	}
+	c.reportStart(s)
+	return nil
 }
 
 // awaitTurn does all that comes before the launch of a service: it creates the containers, waits for the dependencies, and runs the
@@ -231,7 +256,7 @@ func (c *convergence) awaitTurn(ctx, patient context.Context, s *service) error 
 	}
 
 	getsNewProcesses := s.start || (s.HasChanges() && !s.Have.App.Stopped)
-	if !c.NoStart && (!c.applying || getsNewProcesses) {
+	if !c.NoStart && (!c.job.Applying || getsNewProcesses) {
 		if err := c.awaitDependencies(patient, s); err != nil {
 			return err
 		}
@@ -258,7 +283,7 @@ func (c *convergence) prepare(ctx context.Context, s *service) (err error) {
 		return nil
 	}
 
-	s.Have, err = s.quietly(c.Env).Service(ctx, isAtRest)
+	s.Have, err = c.quietly(c.Env, s).Service(ctx, isAtRest)
 	return err
 }
 
@@ -358,11 +383,11 @@ func (c *convergence) followsRecreation(s *service) bool {
 
 // sendService creates or updates the app of a service, or replaces its containers.
 func (c *convergence) sendService(ctx context.Context, s *service) (err error) {
-	if (s.Action == plan.Create && c.applying) || (len(s.Changes) > 0 && (c.applying || s.Recreates())) {
+	if (s.Action == plan.Create && c.job.Applying) || (len(s.Changes) > 0 && (c.job.Applying || s.Recreates())) {
 		c.output.Lock()
 		shown := *s.Step // the foreground of 'up' turns the implied restart policy off and on, which is no change of the files
 		shown.Changes = slices.DeleteFunc(slices.Clone(s.Changes), func(change app.Change) bool {
-			return !c.applying && s.ImpliedRestart && change.What == appdiff.LabelRestart
+			return !c.job.Applying && s.ImpliedRestart && change.What == appdiff.LabelRestart
 		})
 		c.Steps.StepBegins(shown)
 		c.output.Unlock()
@@ -419,7 +444,7 @@ func (c *convergence) awaitDependencies(ctx context.Context, s *service) error {
 	for i, d := range s.DependsOn {
 		if before := c.find(d.App); before != nil {
 			all.Go(func() {
-				err := c.awaitDependency(ctx, before, d)
+				err := apply.Guard(func() error { return c.awaitDependency(ctx, before, d) })
 				if _, failed := errors.AsType[*apply.Failure](err); failed && d.Optional {
 					c.Progress.Warn("%s starts without its optional dependency: %v", s.Want.ServiceName(), err)
 					return
@@ -463,8 +488,8 @@ func (c *convergence) awaitWorking(ctx context.Context, s *service) error {
 	if s.OneShot {
 		return c.awaitCondition(ctx, s, s.hasCompleted, "Exited")
 	}
-	if c.applying && s.rollout == 0 {
-		return s.quietly(c.Env).Ready(ctx, s.Action == plan.Create)
+	if c.job.Applying && s.rollout == 0 {
+		return c.quietly(c.Env, s).Ready(ctx, s.Action == plan.Create)
 	}
 	return c.awaitCondition(ctx, s, s.works(time.Now()), "Healthy")
 }
@@ -477,7 +502,7 @@ func (c *convergence) awaitCondition(ctx context.Context, s *service, met await.
 	}
 
 	e := c.withTimeout(cmp.Or(c.WaitTimeout, c.Timeout))
-	_, err := s.quietly(e.Env).Service(ctx, met)
+	_, err := c.quietly(e.Env, s).Service(ctx, met)
 	if err == nil {
 		c.report(s, word)
 	}
@@ -485,20 +510,20 @@ func (c *convergence) awaitCondition(ctx context.Context, s *service, met await.
 }
 
 // quietly returns the waits for a service.
-func (s *service) quietly(e *apply.Env) await.Quiet {
-	return await.Quiet{Env: e, App: s.App, Ports: &s.ports}
+func (c *convergence) quietly(e *apply.Env, s *service) await.Quiet {
+	return await.Quiet{Env: e, App: s.App, Ports: &c.ports}
 }
 
 // report says in Docker's words what has happened to the containers of a service.
 func (c *convergence) report(s *service, word string) {
-	if !c.applying {
+	if !c.job.Applying {
 		c.ReportContainers(s.Want, word)
 	}
 }
 
 // reportStart reports each container as newly started, already running, or removed by scaling.
 func (c *convergence) reportStart(s *service) {
-	for i := 0; i < max(s.Want.Instances, s.Have.App.Instances) && !c.applying; i++ {
+	for i := 0; i < max(s.Want.Instances, s.Have.App.Instances) && !c.job.Applying; i++ {
 		word := "Started"
 		switch ran := func(in app.Instance) bool { return in.Index == i && in.Started() }; {
 		case i >= s.Want.Instances:

@@ -1,5 +1,6 @@
 // Package execute carries out plans as releases, and starts services in the order of their dependencies. Start at [Executor.Run] and
-// [Executor.Up]. Besides the API, it only needs the plan's files for their upload, and for a rehearsal.
+// [Executor.Up]. The command uploads the plan's files and rehearses it. What remains is a [Job], which the leader carries out
+// while the command watches.
 package execute
 
 import (

@@ -14,8 +14,8 @@ import (
 )
 
 // stopPredecessors stops the apps whose data passes to others, and waits for their end even with NoWait.
-func (c *convergence) stopPredecessors(ctx context.Context, d *plan.Deployment) error {
-	for _, h := range d.Handovers {
+func (c *convergence) stopPredecessors(ctx context.Context) error {
+	for _, h := range c.job.Handovers {
 		_, err := c.Brain.SetStopped(ctx, h.Predecessor, true)
 		if errors.Is(err, app.ErrNotFound) {
 			continue // Up has removed it already

@@ -39,8 +39,7 @@ func checkPorts(ctx context.Context, e *apply.Env, steps []plan.Step) error {
 // releasePorts closes the ports that go to another app from a Compose service, or from an app that is pruned later.
 func releasePorts(ctx context.Context, e *apply.Env, steps []plan.Step) error {
 	for _, s := range steps {
-		pruned := s.Action == plan.Remove && (e.Ask == nil || e.Force) // otherwise the user may still say no
-		if !pruned && (s.Action != plan.Update || !s.Want.Compose) {
+		if s.IsApp() && (s.Action != plan.Update || !s.Want.Compose) {
 			continue
 		}
 
@@ -101,7 +100,7 @@ func (c *convergence) reportListeners(ctx context.Context) {
 		if s.launched || s.sent {
 			now, _ = c.Brain.App(ctx, s.App) // without a status there is nothing to say
 		}
-		s.ports.Update(c.Progress, now)
+		c.ports.Update(c.Progress, now)
 
 		isStarting := slices.ContainsFunc(await.CurrentContainers(now), func(in app.Instance) bool { return in.NotListening })
 		if s.Action == plan.Create && isStarting && len(await.WrongPorts(now)) == 0 {

@@ -12,7 +12,6 @@ import (
 
 	"lattice/app"
 	"lattice/apply"
-	"lattice/apply/await"
 	"lattice/apply/directories"
 	"lattice/apply/plan"
 	"lattice/internal/backoff"
@@ -22,7 +21,9 @@ import (
 // the requests of a release change, and undoes that after a failure.
 type release struct {
 	*apply.Env
+	key       string   // see app.ReleaseRequest
 	ids       []string // of the releases that this client has to end
+	projects  []string // of those releases
 	stopLease context.CancelFunc
 
 	reservation *apply.Reservation // may be nil
@@ -30,11 +31,6 @@ type release struct {
 
 // leaveTimeout is how long a client that was interrupted tries to tell the brain.
 const leaveTimeout = 2 * time.Second
-
-// inRelease returns a context whose requests belong to the release of d.
-func inRelease(ctx context.Context, d *plan.Deployment) context.Context {
-	return app.WithReleaseKey(ctx, d.ReleaseKey)
-}
 
 // releaseRequests describes d for each project that it concerns.
 func releaseRequests(d *plan.Deployment, trigger app.DeployTrigger) map[string]*app.ReleaseRequest {
@@ -66,7 +62,7 @@ func releaseRequests(d *plan.Deployment, trigger app.DeployTrigger) map[string]*
 		}
 	}
 
-	for _, name := range d.Layout.ConvertingApps() {
+	for _, name := range directories.ConvertingApps(d.Layout.Conversions) {
 		r := requestOf(name)
 		r.Converting = append(r.Converting, name)
 	}
@@ -79,10 +75,10 @@ func releaseRequests(d *plan.Deployment, trigger app.DeployTrigger) map[string]*
 	return all
 }
 
-// beginRelease tells the brain what d is about to change, rehearses that if required, and converts its directories. Unless it fails,
-// the caller must call end.
+// beginRelease tells the brain what d is about to change, and rehearses that if required. Unless it fails, the caller
+// must call end.
 func (e *Executor) beginRelease(ctx context.Context, d *plan.Deployment, trigger app.DeployTrigger) (*release, error) {
-	r := &release{Env: e.Env, stopLease: func() {}}
+	r := &release{Env: e.Env, key: d.ReleaseKey, stopLease: func() {}}
 	if d.Options.Preview || d.IsRehearsal || d.Options.DepsOnly { // 'compose run' isn't a deploy
 		return r, nil
 	}
@@ -93,6 +89,7 @@ func (e *Executor) beginRelease(ctx context.Context, d *plan.Deployment, trigger
 	}
 
 	d.ReleaseKey = cmp.Or(d.ReleaseKey, rand.Text())
+	r.key = d.ReleaseKey
 	requests := releaseRequests(d, trigger)
 	var rehearsed []app.Deploy
 	for _, project := range slices.Sorted(maps.Keys(requests)) {
@@ -113,6 +110,7 @@ func (e *Executor) beginRelease(ctx context.Context, d *plan.Deployment, trigger
 		}
 		if made.Trigger.IsLocal() { // the brain ends its own deploys
 			r.ids = append(r.ids, made.ID)
+			r.projects = append(r.projects, project)
 		}
 		if needsRehearsal {
 			rehearsed = append(rehearsed, app.Deploy{Project: project, Number: made.Number})
@@ -128,10 +126,6 @@ func (e *Executor) beginRelease(ctx context.Context, d *plan.Deployment, trigger
 		if _, err := e.Brain.BeginRelease(ctx, *requests[made.Project]); err != nil {
 			return nil, r.end(ctx, r.progressAfter(ctx, err), err)
 		}
-	}
-
-	if err := r.reservation.During(ctx, func(ctx context.Context) error { return convertDirectories(ctx, e.Env, d) }); err != nil {
-		return nil, r.end(ctx, r.progressAfter(ctx, err), err)
 	}
 	return r, nil
 }
@@ -172,11 +166,7 @@ func (r *release) end(ctx context.Context, progress app.ReleaseProgress, err err
 	ids := r.ids
 	r.ids = nil
 
-	report := app.ReleaseReport{Progress: progress}
-	if progress == app.ReleaseFailed {
-		report.Error = apply.FailureText(err)
-	}
-
+	report := newReport(progress, err)
 	for _, id := range ids {
 		switch refusal := r.report(ctx, id, report, err != nil); {
 		case errors.Is(refusal, app.ErrConflict) && err == nil:
@@ -184,12 +174,20 @@ func (r *release) end(ctx context.Context, progress app.ReleaseProgress, err err
 		case refusal != nil && err == nil:
 			r.Progress.Warn("the brain doesn't know yet that the release is complete: %v", refusal)
 		case refusal == nil && progress == app.ReleaseFailed:
-			r.awaitUndo(ctx, id, err)
+			r.awaitUndo(ctx, id, 0, err)
 		case refusal == nil && progress == app.ReleaseAbandoned:
 			r.Progress.Info("\nThe brain finishes or undoes the release: '%s release show %s' says which.", r.ProgramName(), id)
 		}
 	}
 	return err
+}
+
+// newReport returns the last report about steps that have ended with err.
+func newReport(progress app.ReleaseProgress, err error) app.ReleaseReport {
+	if progress == app.ReleaseFailed {
+		return app.ReleaseReport{Progress: progress, Error: apply.FailureText(err)}
+	}
+	return app.ReleaseReport{Progress: progress}
 }
 
 // report sends the last report, even if ctx has ended. Unless the command has failed anyway, it outlasts a failover.
@@ -209,40 +207,13 @@ func (r *release) report(ctx context.Context, id string, report app.ReleaseRepor
 	}
 }
 
-// awaitUndo shows how the brain undoes a release that has failed with err.
-func (r *release) awaitUndo(ctx context.Context, id string, err error) {
-	_, lost := r.Brain.FollowDeploy(ctx, id, func(text string) {
+// awaitUndo shows how the brain undoes a release that has failed with err. The output before offset was shown already.
+func (r *release) awaitUndo(ctx context.Context, id string, offset int64, err error) {
+	_, lost := r.Brain.FollowDeployFrom(ctx, id, offset, func(text string) {
 		apply.DropPromises(err)
 		apply.Relay(r.Progress, text)
 	})
 	if lost != nil && ctx.Err() == nil {
 		r.Progress.Warn("'%s release show %s' says what was undone: %v", r.ProgramName(), id, lost)
 	}
-}
-
-// convertDirectories carries out the conversions of d, and leaves their apps stopped. It may be interrupted and
-// repeated at any point. If the release of d fails, the brain starts the apps again.
-func convertDirectories(ctx context.Context, e *apply.Env, d *plan.Deployment) error {
-	users := d.Layout.ConvertingApps()
-	for i, step := range slices.Backward(d.Steps) {
-		if !slices.Contains(users, step.App) {
-			continue
-		}
-
-		e.Progress.Info("Stopping %s", step.App)
-		if err := stopAndWait(ctx, e, &d.Steps[i]); apply.IgnoreNotFound(err) != nil {
-			return fmt.Errorf("stop %s: %w", step.App, err)
-		}
-	}
-
-	return directories.Convert(ctx, e, d.Layout)
-}
-
-// stopAndWait stops the app of a step, and updates s.Have.
-func stopAndWait(ctx context.Context, e *apply.Env, s *plan.Step) (err error) {
-	if _, err := e.Brain.SetStopped(ctx, s.App, true); err != nil {
-		return err
-	}
-	s.Have, err = await.Stopped(ctx, e, s.App)
-	return err
 }

@@ -14,7 +14,6 @@ import (
 	"lattice/apply/await"
 	"lattice/apply/control"
 	"lattice/apply/plan"
-	"lattice/apply/source"
 )
 
 // Run carries out the steps of d, sets their results, and waits until the apps run. If a step fails, the brain undoes
@@ -22,48 +21,60 @@ import (
 //
 // Unlike Up, Run keeps instance counts that the files don't set, and leaves stopped apps alone.
 func (e *Executor) Run(ctx context.Context, d *plan.Deployment) (ran bool, err error) {
-	confirmed := len(d.Handovers) > 0 // a predecessor stops long before it is pruned
-	if confirmed {
-		if err := confirmPrune(e.Env, d.Pruned()); err != nil {
-			return false, err
-		}
+	job := newJob(d)
+	job.Applying = true
+	job.KeepsStopped = d.Files.IsStored()
+	job.KeepsPruned = !confirmPrune(e.Env, d.Pruned())
+	if job.KeepsPruned && len(d.Handovers) > 0 { // a predecessor stops long before it is pruned
+		return false, errNotPruned()
 	}
 
-	release, err := e.beginRelease(ctx, d, app.TriggerApply)
-	if err != nil {
+	c := newConvergence(e, job)
+	if err := c.begin(ctx, d, app.TriggerApply); err != nil {
 		return false, err
 	}
+	o := c.execute(ctx)
+	return o.ran, o.err
+}
 
-	ctx = inRelease(ctx, d)
-	c := newConvergence(e, d, true)
-	var appsRun bool // then the release stays, even if pruning is declined or fails
-	defer func() {
-		if err != nil {
-			c.resumePredecessors(ctx)
+// applySteps is the job of Run.
+func (c *convergence) applySteps(ctx context.Context) (o outcome) {
+	failed, err := c.runAll(ctx)
+	switch {
+	case err != nil:
+		o = outcome{progress: c.release.progressAfter(ctx, err), err: err}
+	case len(failed) > 0:
+		if len(c.job.removals()) > 0 {
+			c.Progress.Warn("no apps were removed, because some steps failed")
 		}
-		progress := release.progressAfter(ctx, err)
-		if appsRun {
-			progress = release.progressAfter(ctx, nil)
-		}
-		err = release.end(ctx, progress, err)
-	}()
-
-	if err := c.setUp(ctx, d); err != nil {
-		return false, err
+		err = apply.Outcome(failed, len(c.job.Steps), "applied")
+		o = outcome{ran: true, progress: c.release.progressAfter(ctx, err), err: err}
+	default: // the release stays, even if pruning was declined or fails
+		o = outcome{ran: true, progress: c.release.progressAfter(ctx, nil), err: c.prune(ctx)}
 	}
 
-	if err := c.runIn(ctx, release); err != nil {
-		return false, err
+	if o.err != nil {
+		c.resumePredecessors(ctx)
 	}
+	return o
+}
+
+// runAll carries out the steps of Compose services, and then those of other apps. It returns the errors of the steps that have failed,
+// or else why it has given up.
+func (c *convergence) runAll(ctx context.Context) (failed []error, err error) {
+	c.startOnlyChanged(c.job.KeepsStopped)
+	if err := c.setUp(ctx); err != nil {
+		return nil, err
+	}
+	if err := c.runInRelease(ctx); err != nil {
+		return nil, err
+	}
+
 	begun, failed := c.results()
 	var plain []*plan.Step
-	for i := range d.Steps {
-		if s := &d.Steps[i]; s.IsApp() && !s.Want.Compose && ctx.Err() == nil {
-			s.Err = e.begin(ctx, s)
-			if s.Err == nil {
-				s.Err = c.resume(ctx, s.App)
-			}
-			if s.Err != nil {
+	for i := range c.job.Steps {
+		if s := &c.job.Steps[i]; s.IsApp() && !s.Want.Compose && ctx.Err() == nil {
+			if s.Err = c.sendApp(ctx, s); s.Err != nil {
 				failed = append(failed, s.Err)
 				continue
 			}
@@ -72,44 +83,16 @@ func (e *Executor) Run(ctx context.Context, d *plan.Deployment) (ran bool, err e
 	}
 
 	for _, s := range plain {
-		if !e.NoWait && ctx.Err() == nil && awaitStep(ctx, e.Env, s) != nil {
+		if !c.NoWait && ctx.Err() == nil && awaitStep(ctx, c.Env, s) != nil {
 			failed = append(failed, s.Err)
 		}
 	}
-
 	if ctx.Err() != nil {
-		return false, ctx.Err()
+		return nil, ctx.Err()
 	}
 
-	e.reportSteps(ctx, append(begun, plain...))
-	appsRun = len(failed) == 0
-	if len(failed) > 0 && len(d.Pruned()) > 0 {
-		e.Progress.Warn("no apps were removed, because some steps failed")
-	} else if err := e.prune(ctx, d.Pruned(), confirmed); err != nil {
-		failed = append(failed, err)
-	}
-	return true, apply.Outcome(failed, len(d.Steps), "applied")
-}
-
-// setUp makes the preparations for the first step.
-func (c *convergence) setUp(ctx context.Context, d *plan.Deployment) (err error) {
-	err = checkPorts(ctx, c.Env, slices.DeleteFunc(slices.Clone(d.Steps), func(s plan.Step) bool { return c.NoStart || c.leaves(&s) }))
-	if err != nil {
-		return err
-	}
-	if err := c.recordSources(ctx, d); err != nil {
-		return err
-	}
-	if err := c.haltOutdated(ctx); err != nil {
-		return err
-	}
-	if err := provide(ctx, c.Env, d); err != nil {
-		return err
-	}
-	if _, err := control.PutLogDrains(ctx, c.Env, d.Files, false); err != nil {
-		return err
-	}
-	return c.stopPredecessors(ctx, d)
+	c.reportSteps(ctx, append(begun, plain...))
+	return failed, nil
 }
 
 // reportSteps tells Progress the results of the steps that the brain has accepted.
@@ -150,35 +133,15 @@ func DryRun(ctx context.Context, e *apply.Env, s plan.Step) (r *app.DryRun, err 
 	return &found, nil
 }
 
-// provide uploads the files and sets the secrets that the steps need.
-func provide(ctx context.Context, e *apply.Env, d *plan.Deployment) error {
-	var changed []app.App
-	for _, s := range d.Steps {
-		if s.Action != plan.Keep {
-			changed = append(changed, s.Want)
-		}
+// sendApp announces the step of an app that is no Compose service, and sends it to the brain.
+func (c *convergence) sendApp(ctx context.Context, s *plan.Step) error {
+	if s.Action != plan.Keep {
+		c.Steps.StepBegins(*s)
 	}
-
-	d.Files.Uploads.Warn = e.Progress.Warn
-	if err := source.Upload(ctx, e, &d.Files.Uploads, changed...); err != nil {
+	if err := send(ctx, c.Env, s, app.RolloutOptions{}); err != nil {
 		return err
 	}
-
-	for _, s := range d.Secrets {
-		if _, err := e.Brain.SetSecret(ctx, s.Name, s.Content, false); err != nil {
-			return fmt.Errorf("set the secret %s: %w", s.Name, err)
-		}
-		e.Progress.Info("The secret %s is set.", s.Name)
-	}
-	return nil
-}
-
-// begin announces a step, and sends its app to the brain.
-func (e *Executor) begin(ctx context.Context, s *plan.Step) error {
-	if s.Action != plan.Keep {
-		e.Steps.StepBegins(*s)
-	}
-	return send(ctx, e.Env, s, app.RolloutOptions{})
+	return c.resume(ctx, s.App)
 }
 
 // send creates or updates the app of a step, and sets s.Stored.
@@ -251,32 +214,33 @@ func warnOfConflicts(ctx context.Context, e *apply.Env, begun []*plan.Step) {
 	}
 }
 
-// confirmPrune returns an error if the user doesn't want the apps removed.
-func confirmPrune(e *apply.Env, names []string) error {
+// confirmPrune reports whether apps may be removed, and asks the user if necessary.
+func confirmPrune(e *apply.Env, names []string) bool {
 	mustAsk := len(names) > 0 && e.Ask != nil && !e.Force
-	if mustAsk && !e.Ask(fmt.Sprintf("Remove %s: %s?", human.Count(len(names), "app"), strings.Join(names, ", "))) {
-		return apply.Fail(apply.Failed, errors.New("no apps were removed"))
-	}
-	return nil
+	return !mustAsk || e.Ask(fmt.Sprintf("Remove %s: %s?", human.Count(len(names), "app"), strings.Join(names, ", ")))
 }
 
-// prune removes apps. It asks the user, unless that was done before.
-func (e *Executor) prune(ctx context.Context, names []string, confirmed bool) error {
-	if len(names) == 0 {
+func errNotPruned() error { return apply.Fail(apply.Failed, errors.New("no apps were removed")) }
+
+// prune removes the apps that are in no file.
+func (c *convergence) prune(ctx context.Context) error {
+	var names []string
+	for _, s := range c.job.removals() {
+		names = append(names, s.App)
+	}
+
+	switch {
+	case len(names) == 0:
 		return nil
-	}
-	if !confirmed {
-		if err := confirmPrune(e.Env, names); err != nil {
-			return err
-		}
-	}
-	if e.BeforePrune != nil {
-		if err := e.BeforePrune(); err != nil {
+	case c.job.KeepsPruned:
+		return errNotPruned()
+	case c.BeforePrune != nil:
+		if err := c.BeforePrune(); err != nil {
 			return err
 		}
 	}
 
-	_, err := control.Remove(ctx, e.Env, names, control.RemoveOptions{IgnoreMissing: true})
+	_, err := control.Remove(ctx, c.Env, names, control.RemoveOptions{IgnoreMissing: true})
 	return err
 }
 
@@ -298,7 +262,10 @@ func ProvideForCreation(ctx context.Context, e *apply.Env, d *plan.Deployment, d
 		return nil, err
 	}
 	if !dryRun {
-		if err := provide(ctx, e, d); err != nil {
+		if err := upload(ctx, e, d, apps); err != nil {
+			return nil, err
+		}
+		if err := setSecrets(ctx, e, d.Secrets); err != nil {
 			return nil, err
 		}
 	}

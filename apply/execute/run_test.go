@@ -12,7 +12,7 @@ import (
 func TestApplyRunsOneShotServicesBeforeChanges(t *testing.T) {
 	completed := app.Status{Instances: []app.Instance{{State: app.Completed, Cause: app.CauseCompleted}}}
 	for web, want := range map[plan.Action]bool{plan.Keep: false, plan.Create: true, plan.Update: true} {
-		d := &plan.Deployment{Steps: []plan.Step{
+		d := Job{Applying: true, Steps: []plan.Step{
 			{App: "seed", Action: plan.Keep, OneShot: true, Have: completed},
 			{App: "migrate", Action: plan.Keep, OneShot: true, Have: completed, DependsOn: []manifest.Dependency{{App: "seed"}}},
 			{App: "web", Action: web, DependsOn: []manifest.Dependency{{App: "migrate"}}}, {App: "other", Action: plan.Update},
@@ -21,7 +21,9 @@ func TestApplyRunsOneShotServicesBeforeChanges(t *testing.T) {
 			d.Steps[i].Want.Compose = true
 		}
 
-		if c := newConvergence(New(&apply.Env{}), d, true); c.services[0].start != want || c.services[1].start != want {
+		c := newConvergence(New(&apply.Env{}), d)
+		c.startOnlyChanged(false)
+		if c.services[0].start != want || c.services[1].start != want {
 			t.Errorf("%s: got %v and %v, want %v", web, c.services[0].start, c.services[1].start, want)
 		}
 	}

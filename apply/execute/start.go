@@ -56,7 +56,7 @@ func startExisting(ctx context.Context, e *apply.Env, steps []plan.Step, o plan.
 		})
 	}
 
-	c := newConvergence(New(e), &plan.Deployment{Steps: steps, Options: plan.Options{UpOptions: o}}, false)
+	c := newConvergence(New(e), Job{Steps: steps, Options: o})
 	c.restarting = restart
 	c.run(ctx)
 	_, failed := c.results()

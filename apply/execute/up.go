@@ -21,88 +21,83 @@ func (e *Executor) Up(ctx context.Context, d *plan.Deployment) error {
 	if err != nil || d.Options.Preview {
 		return err
 	}
-	return c.finishUp(ctx, d)
+	return c.execute(ctx).err
 }
 
-// beginUp makes the preparations for the first service.
+// beginUp returns the convergence of d. Unless it fails or d is a preview, the caller must call execute.
 func (e *Executor) beginUp(ctx context.Context, d *plan.Deployment, attached bool) (*convergence, error) {
-	patient := e.withTimeout(await.NoTimeout) // a migration takes as long as it takes
 	d.ApplyUpOptions(attached)
-	c := newConvergence(patient, d, false)
+	job := newJob(d)
+	job.Attached = attached
+	c := newConvergence(e.withTimeout(await.NoTimeout), job) // a migration takes as long as it takes
 	if len(d.Orphans) > 0 && !d.Files.Compose.IsSet("COMPOSE_IGNORE_ORPHANS") {
 		e.Progress.Warn("found orphan containers (%s): their services are in none of the files; --remove-orphans removes them",
 			strings.Join(d.Orphans, ", "))
 	}
 
-	var orphans []app.Status
-	for _, s := range d.Steps {
-		if s.Action == plan.Remove {
-			orphans = append(orphans, s.Have)
-		}
-	}
-
 	if d.Options.Preview {
-		c.preview(orphans)
+		c.preview()
 		return c, nil
 	}
-
-	release, err := e.beginRelease(ctx, d, app.TriggerUp)
-	if err != nil {
-		return nil, err
-	}
-
-	ctx = inRelease(ctx, d)
-	c.release = release
-	c.attached = attached
-	c.isConverting = len(d.Layout.ConvertingApps()) > 0
-	if err := control.RemoveWithDrains(ctx, e.Env, orphans, c.StopTimeout, false); err != nil { // first, because others may need their ports
-		return nil, c.endUp(ctx, err)
-	}
-	if err := c.setUp(ctx, d); err != nil {
-		return nil, c.endUp(ctx, err)
-	}
-	return c, nil
+	return c, c.begin(ctx, d, app.TriggerUp)
 }
 
-// endUp ends the release with the result of its steps, unless it has ended, and returns the command's error.
-func (c *convergence) endUp(ctx context.Context, err error) error {
-	progress := c.release.progressAfter(ctx, err)
-	leavesServices := errors.Is(context.Cause(ctx), client.ErrDetached) && c.isConverting
-	if progress == app.ReleaseAbandoned && c.attached && !leavesServices {
-		progress = app.ReleaseStopped
+// up is the job of Up.
+func (c *convergence) up(ctx context.Context) (o outcome) {
+	if o.err = c.setUpServices(ctx); o.err == nil {
+		o.ran = true
+		o.err = c.startServices(ctx)
 	}
-	return c.release.end(ctx, progress, err)
+
+	o.progress = c.release.progressAfter(ctx, o.err)
+	needsUndo := len(c.job.Conversions) > 0 && (!o.ran || errors.Is(context.Cause(ctx), client.ErrDetached)) // which starts the services
+	if o.progress == app.ReleaseAbandoned && c.job.Attached && !needsUndo {
+		o.progress = app.ReleaseStopped
+	}
+	return o
 }
 
-// finishUp carries out the steps, reports their results, and ends the release.
-func (c *convergence) finishUp(ctx context.Context, d *plan.Deployment) (err error) {
-	defer func() { err = c.endUp(ctx, err) }()
+// setUpServices is setUp after the removal of the orphans, whose ports others may need.
+func (c *convergence) setUpServices(ctx context.Context) error {
+	var orphans []app.Status
+	for _, s := range c.job.removals() {
+		orphans = append(orphans, s.Have)
+	}
 
-	if err := c.runIn(inRelease(ctx, d), c.release); err != nil {
+	if err := control.RemoveWithDrains(ctx, c.Env, orphans, c.StopTimeout, false); err != nil {
 		return err
 	}
+	return c.setUp(ctx)
+}
+
+// startServices carries out the steps, and reports their results.
+func (c *convergence) startServices(ctx context.Context) error {
+	if err := c.runInRelease(ctx); err != nil {
+		return err
+	}
+
 	begun, failed := c.results()
 	if !c.NoStart {
 		c.reportSteps(context.WithoutCancel(ctx), begun) // a container that exits at once may end ctx
 	}
-	if !c.NoStart && !c.attached && len(failed) == 0 {
+	if !c.NoStart && !c.job.Attached && len(failed) == 0 {
 		c.reportListeners(ctx)
 	}
 	return apply.Outcome(failed, len(c.services), "started")
 }
 
-// runIn is run for a release. It returns an error if ctx has ended, or somebody has cancelled the release.
-func (c *convergence) runIn(ctx context.Context, r *release) error {
-	return r.reservation.During(ctx, func(ctx context.Context) error {
+// runInRelease is run for a release. It returns an error if ctx has ended, or somebody has cancelled the release.
+func (c *convergence) runInRelease(ctx context.Context) error {
+	return c.release.reservation.During(ctx, func(ctx context.Context) error {
 		c.run(ctx)
 		return ctx.Err()
 	})
 }
 
 // preview reports what run would do.
-func (c *convergence) preview(orphans []app.Status) {
-	for _, s := range orphans {
-		c.ReportContainers(s.App, "Removed")
+func (c *convergence) preview() {
+	for _, s := range c.job.removals() {
+		c.ReportContainers(s.Have.App, "Removed")
 	}
 
 	for _, s := range c.services {

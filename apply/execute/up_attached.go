@@ -104,6 +104,9 @@ func (e *Executor) UpAttached(ctx context.Context, d *plan.Deployment, a Attachm
 	if err = f.follow(ctx, d); err == nil && f.aborted && f.code == 0 && f.neverRan() {
 		err = apply.Fail(apply.Failed, fmt.Errorf("%s has no exit code: another container exited before it had started", a.ExitCodeFrom))
 	}
+	if c.isLeftToLeader { // which also restores the policies
+		return f.code, cmp.Or(ctx.Err(), err)
+	}
 	return f.code, errors.Join(cmp.Or(ctx.Err(), err), c.restoreRestartPolicies(context.WithoutCancel(ctx)))
 }
 
@@ -146,18 +149,18 @@ func (f *foreground) follow(ctx context.Context, d *plan.Deployment) (err error)
 	defer endStarts()
 
 	if err := f.openLogs(ctx, streaming, &all, d.Files.Compose.Name); err != nil {
-		return f.endUp(ctx, err)
+		return f.release.end(ctx, f.release.progressAfter(ctx, err), err)
 	}
 
-	started := make(chan error, 1)
+	started := make(chan outcome, 1)
 	stopped := make(chan error, 1)
 	interrupted := ctx.Done()
 	failed := make(chan error, 1)
 
 	all.Go(func() {
-		err := f.finishUp(starting, d)
-		started <- err
-		if err == nil && f.Meanwhile != nil {
+		o := f.execute(starting)
+		started <- o
+		if o.err == nil && f.Meanwhile != nil {
 			err := f.Meanwhile(starting)
 			if starting.Err() == nil {
 				failed <- err
@@ -185,10 +188,13 @@ func (f *foreground) follow(ctx context.Context, d *plan.Deployment) (err error)
 			return err
 		case err := <-failed:
 			return err
-		case startErr := <-started:
+		case o := <-started:
+			if !o.ran {
+				return o.err
+			}
 			isStarted = true
 			if starting.Err() == nil {
-				err = startErr
+				err = o.err
 			}
 			if err != nil {
 				f.refresh(streaming) // so that the output of failed services is complete
@@ -274,7 +280,7 @@ func (f *foreground) watch(ctx context.Context, s *service) {
 	<-s.ordered
 	err := client.RetryStream(ctx, func(ctx context.Context) error {
 		return f.Brain.WatchApp(ctx, s.App, func(now app.Status) error {
-			s.ports.Update(f.Progress, now)
+			f.ports.Update(f.Progress, now)
 			return client.SendTo(ctx, f.statuses, now)
 		})
 	}, func(error) {}) // the logs warn

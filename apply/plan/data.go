@@ -263,18 +263,18 @@ func (d *Deployment) forgottenVolumes(state apply.State) (all []formerData) {
 	return all
 }
 
-// CheckSwitches calls checkSwitch for all data that d moves.
-func (d *Deployment) CheckSwitches() error {
-	for what, users := range d.Layout.Moves() {
-		if err := checkSwitch(d, users, what); err != nil {
+// CheckConversions calls checkConversion for each directory that d converts.
+func (d *Deployment) CheckConversions() error {
+	for _, c := range d.Layout.Conversions {
+		if err := checkConversion(d, c.Users, c.From.Source); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// checkSwitch returns an error unless d gives new containers to all users of a directory or its copy.
-func checkSwitch(d *Deployment, users []string, what string) error {
+// checkConversion returns an error unless d gives new containers to all users of a directory or its copy.
+func checkConversion(d *Deployment, users []string, what string) error {
 	if d.Options.NoRecreate || d.Options.DepsOnly {
 		return apply.Fail(apply.BadInput,
 			fmt.Errorf("services need new containers to switch their directories: run 'ltc compose up -d --directories %s'",

@@ -78,7 +78,7 @@ func planForFork(t *testing.T, dir string, state apply.State) Step {
 	if err == nil {
 		err = fork.Check(state.Projects[0], d.Steps[0].Want)
 	}
-	if err != nil || len(d.Unused) > 0 || layout.MovesData() {
+	if err != nil || len(d.Unused) > 0 || len(layout.Conversions) > 0 {
 		t.Fatalf("got %v, or the plan leaves or moves data", err)
 	}
 	return d.Steps[0]

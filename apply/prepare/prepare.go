@@ -61,7 +61,7 @@ func FilesWith(
 		return nil, err
 	}
 
-	if layout.MovesData() && !o.Preview && e.Rehearses(f.Compose.Name, state) {
+	if len(layout.Conversions) > 0 && !o.Preview && e.Rehearses(f.Compose.Name, state) {
 		return nil, apply.CannotRehearse("converting directories to volumes")
 	}
 
@@ -92,7 +92,7 @@ func FilesWith(
 		return d, err
 	}
 	d.ReleaseKey = key
-	return d, d.CheckSwitches()
+	return d, d.CheckConversions()
 }
 
 // Creation is for callers that create the apps individually, and must not change existing apps. Unless dryRun is
@@ -116,7 +116,7 @@ func Creation(ctx context.Context, e *apply.Env, f *source.Files, dryRun bool) (
 	if err := f.CheckVariables(nil, state); err != nil {
 		return nil, err
 	}
-	if layout.MovesData() {
+	if len(layout.Conversions) > 0 {
 		return nil, apply.Fail(apply.BadInput, fmt.Errorf("directories have to be converted to volumes first: use '%s apply'",
 			e.ProgramName()))
 	}

@@ -43,6 +43,8 @@ type live struct {
 	journal  journal
 	sealed   bool
 	endData  func() // from Snapshots.BeginRelease, if that was called
+
+	execution *execution // that makes the changes of a local release; nil: its client does
 }
 
 func (l *live) endTurn() {

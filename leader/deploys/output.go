@@ -81,6 +81,13 @@ func (o *output) read(offset int64) app.DeployOutput {
 	return part
 }
 
+// length returns the offset of the next line.
+func (o *output) length() int64 {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.dropped + int64(len(o.text))
+}
+
 func (o *output) end(d app.Deploy) {
 	defer o.changed.Notify()
 	o.mu.Lock()

@@ -13,9 +13,9 @@ import (
 	"lattice/leader/rollout"
 )
 
-// This file has the releases whose changes somebody else makes: a client with its own engine, or the leader.
+// This file has the releases whose changes somebody else makes: a client, an execution of its plan, or an automatic update.
 
-var errClientLeft = errors.New("the command has ended, or lost its connection, before it had made all changes")
+var errClientLeft = errors.New("the release was interrupted before it had made all changes")
 
 // Begin implements server.Deploys.
 func (r *Runner) Begin(ctx context.Context, req app.ReleaseRequest) (app.Deploy, error) {
@@ -141,19 +141,35 @@ func (r *Runner) Report(ctx context.Context, id string, report app.ReleaseReport
 			app.NewRemedy("ends it", "release", "cancel", id))
 	}
 
-	if isLive {
-		select {
-		case l.reports <- report:
-			if report.Progress != app.ReleaseSucceeded {
-				return nil
-			}
-			<-l.done // the client's next command must find the release
-		case <-l.done:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
+	if !isLive {
+		return r.checkSucceeded(id)
 	}
+	if x := l.executing(); x != nil { // which makes the last report itself
+		if report.Progress != app.ReleaseWorking {
+			x.interrupt()
+		}
+		return nil
+	}
+	return r.deliver(ctx, l, report)
+}
 
+// deliver passes a report to a local release. The error is an ErrConflict if that has ended without success.
+func (r *Runner) deliver(ctx context.Context, l *live, report app.ReleaseReport) error {
+	select {
+	case l.reports <- report:
+		if report.Progress != app.ReleaseSucceeded {
+			return nil
+		}
+		<-l.done // the client's next command must find the release
+	case <-l.done:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	return r.checkSucceeded(l.record().ID)
+}
+
+// checkSucceeded returns an error unless a release that takes no more reports has succeeded.
+func (r *Runner) checkSucceeded(id string) error {
 	switch d, _ := r.Deploy(id); {
 	case !d.Ended():
 		return errStopping
@@ -172,7 +188,9 @@ func awaitClient(ctx context.Context, l *live) (app.ReleaseReport, error) {
 				return report, nil
 			}
 		case <-time.After(app.ReleaseLease):
-			return app.ReleaseReport{Progress: app.ReleaseAbandoned}, nil
+			if l.executing() == nil {
+				return app.ReleaseReport{Progress: app.ReleaseAbandoned}, nil
+			}
 		case <-ctx.Done():
 			return app.ReleaseReport{}, context.Cause(ctx)
 		}

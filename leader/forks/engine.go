@@ -62,7 +62,7 @@ func (m *Manager) withEngine(ctx context.Context, name string, use func(*apply.E
 	return m.WithEngine(context.WithValue(ctx, ownWorkKey{}, name), app.ProjectPrincipal(name), use)
 }
 
-// WithEngine calls use with a deploy engine that has the rights of who. It waits for Serve.
+// WithEngine calls use with a deploy engine that has the rights of who until ctx ends. It waits for Serve.
 func (m *Manager) WithEngine(ctx context.Context, who app.Principal, use func(*apply.Env) error) error {
 	select {
 	case <-m.serving:
@@ -78,7 +78,7 @@ func (m *Manager) WithEngine(ctx context.Context, who app.Principal, use func(*a
 	srv := &http.Server{
 		Handler: m.api,
 		BaseContext: func(net.Listener) context.Context {
-			return server.WithInternalCaller(ctx, func() (app.Principal, error) { return who, nil })
+			return server.WithInternalCaller(ctx, func() (app.Principal, error) { return who, context.Cause(ctx) })
 		},
 	}
 	go func() { _ = srv.Serve(ln) }() // it only ends by being closed

@@ -36,6 +36,7 @@ import (
 	"lattice/api/client"
 	"lattice/app"
 	"lattice/cells/volumes"
+	"lattice/internal/netstack"
 	"lattice/node/brain"
 	"lattice/node/cell"
 	"lattice/node/config"
@@ -269,10 +270,18 @@ func (c *Cluster) ClientWithToken(token string) *client.Client {
 	return c.newClient(cfg)
 }
 
+// ClientOn returns an admin's client that runs on a node's machine, and so is cut off with that.
+func (c *Cluster) ClientOn(n *Node) *client.Client {
+	c.t.Helper()
+	return c.newClient(client.Config{URL: c.Ready.API, Token: c.Ready.Token, Net: netstack.Network{Stack: n.machine}})
+}
+
 func (c *Cluster) newClient(cfg client.Config) *client.Client {
 	c.t.Helper()
 	cfg.CA = c.Ready.CA
-	cfg.Net = Net(c.t)
+	if cfg.Net.Stack == nil {
+		cfg.Net = Net(c.t)
+	}
 	cl, err := client.New(cfg)
 	if err != nil {
 		c.t.Fatal(err)

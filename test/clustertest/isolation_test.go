@@ -116,6 +116,7 @@ var validBodies = map[string]string{
 	"POST /deploys/plan":                 `{"project": "NAME", "files": {"compose.yaml": ""}}`,
 	"POST /deploys/template":             `{"project": "NAME", "template": "wiki"}`,
 	"POST /deploys/begin":                `{"project": "NAME", "trigger": "up", "key": "k"}`,
+	"POST /deploys/execute":              `{"projects": ["NAME"], "key": "k", "plan": {}}`,
 	"POST /deploys/rollback":             `{"project": "NAME"}`,
 	"POST /deploys/:id/report":           `{"progress": "failed"}`,
 	"POST /deploys/:id/edit":             `{"files": {"compose.yaml": ""}}`,

@@ -69,6 +69,9 @@ func (a *apiTour) operations() {
 	a.do(`GET /operations/` + release.ID + `?watch=true`)
 	a.do(`POST /operations/` + release.ID + `/cancel`)
 	must(a.c.FollowDeploy(a.t.Context(), release.ID, func(string) {}))(a.t)
+
+	a.do(`POST /deploys/begin {"project": "planned", "trigger": "up", "key": "k", "changed": ["web.planned"]}`)
+	a.do(`POST /deploys/execute {"projects": ["planned"], "key": "k", "plan": {}}`)
 }
 
 func (a *apiTour) apps() {

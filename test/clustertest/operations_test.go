@@ -59,7 +59,6 @@ func TestOperationsMeet(t *testing.T) {
 		"new leader":         (*busyShop).testClaimOutlastsItsLeader,
 		"cancelled build":    (*busyShop).testCancelledReservationChangesNothing,
 		"lost in conversion": (*busyShop).testAbandonedConversionStartsItsApps,
-		"lost migration":     (*busyShop).testLostClientsMigrationIsAwaited,
 		"cancelled up":       (*busyShop).testCancellationReachesTheClient,
 		"fork between":       (*busyShop).testForkKeepsItsPlace,
 		"down":               (*busyShop).testDownCancelsADeploy,
@@ -112,7 +111,7 @@ func (c *busyShop) context() context.Context {
 }
 
 func (c *busyShop) engine() *apply.Env {
-	return &apply.Env{Brain: c.Client, Progress: apply.Silent{}, Force: true}
+	return &apply.Env{Brain: c.Client, Progress: notingProgress{c: c}, Force: true}
 }
 
 func (c *busyShop) load(version int) *source.Files {
@@ -327,7 +326,11 @@ func (c *busyShop) testClaimOutlastsItsLeader() {
 	if err := <-start; err == nil || !strings.Contains(err.Error(), "ltc operation show") {
 		c.t.Errorf("the start ends with %v", err)
 	}
-	check(c.t, errors.Join(<-first, <-queued))
+	if err := <-first; err == nil || !strings.Contains(err.Error(), "interrupted") {
+		c.t.Errorf("the deploy ends with %v", err)
+	}
+	check(c.t, <-queued)
+	c.expectVersion("shop", 3)
 	c.newest(app.OperationStart, app.OperationInterrupted)
 	if got := c.joined(&c.steps); got != "begin-1 end-1 begin-2 end-2 begin-3 end-3" {
 		c.t.Errorf("the migrations ran as %s", got)
@@ -395,18 +398,6 @@ func (c *busyShop) testOperationsStayInTheirProjects() {
 		c.t.Errorf("a viewer can cancel it: %v", err)
 	}
 	check(c.t, <-running)
-}
-
-func (c *busyShop) testLostClientsMigrationIsAwaited() {
-	ctx, leave := context.WithCancelCause(c.context())
-	first := c.upIn(ctx, 2)
-	leave(client.ErrDetached)
-	<-first
-
-	check(c.t, <-c.up(3))
-	if got := c.joined(&c.steps); got != "begin-1 end-1 begin-2 end-2 begin-3 end-3" {
-		c.t.Errorf("the migrations ran as %s", got)
-	}
 }
 
 func (c *busyShop) testCancellationReachesTheClient() {

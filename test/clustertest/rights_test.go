@@ -166,6 +166,7 @@ admin editor shop-editor:
 	PUT /volume-imports/:name
 	POST /deploys/reserve
 	POST /deploys/begin
+	POST /deploys/execute
 	POST /deploys/rollback
 	POST /deploys/:id/report
 	GET /deploys/:id/output

@@ -1,0 +1,173 @@
+package execute
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"sync"
+	"time"
+
+	"lattice/api"
+	"lattice/app"
+	"lattice/apply"
+	"lattice/apply/plan"
+)
+
+// This file is the leader's side of a job that a command has sent. The job is untrusted. It can only make requests with its user's
+// rights, so the checks here only bound the work that it causes.
+
+// Limits of a job that the leader carries out.
+const (
+	maxSteps        = 2000
+	maxDependencies = 5000
+	maxObjects      = 100_000 // in its JSON, where two bytes can stand for a large struct
+)
+
+// A sentJob is a Job with the settings of its command.
+type sentJob struct {
+	Job
+	Steps []sentStep
+
+	Timeout time.Duration
+	NoWait  bool
+	Program string
+	Brief   bool
+}
+
+func (c *convergence) sentJob() sentJob {
+	sent := sentJob{Job: c.job, Timeout: c.Timeout, NoWait: c.NoWait, Program: c.Program, Brief: c.Brief}
+	for _, s := range c.job.Steps {
+		sent.Steps = append(sent.Steps, sentStep(s))
+	}
+	return sent
+}
+
+// An AcceptedJob is the job of a command, on the leader. It can be carried out once.
+type AcceptedJob struct {
+	sent sentJob
+	key  string
+	c    *convergence // set by CarryOut
+	last outcome      // likewise
+}
+
+// Accept decodes and checks a plan. The error is an ErrInvalid, also if the plan is from a version with other fields.
+func Accept(p app.ReleasePlan) (*AcceptedJob, error) {
+	if bytes.Count(p.Plan, []byte("{")) > maxObjects {
+		return nil, api.Errorf(api.ErrTooLarge, "the plan has over %d objects: deploy its apps in several sets", maxObjects)
+	}
+
+	j := &AcceptedJob{key: p.Key}
+	decoder := json.NewDecoder(bytes.NewReader(p.Plan))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(&j.sent); err != nil {
+		return nil, api.Errorf(api.ErrMalformed, "the plan can't be read (%v): use the ltc of the brain's version", err)
+	}
+
+	for _, s := range j.sent.Steps {
+		s.Stored = app.App{}
+		j.sent.Job.Steps = append(j.sent.Job.Steps, plan.Step(s))
+	}
+	j.sent.Steps = nil
+	return j, j.sent.Job.validate()
+}
+
+// validate returns an ErrInvalid if j would cause unbounded work, or if its services could wait for each other forever.
+func (j *Job) validate() error {
+	if len(j.Steps) > maxSteps {
+		return app.Invalid("a plan can have at most %d apps: deploy them in several sets", maxSteps)
+	}
+
+	positions := map[string]int{}
+	for i, s := range j.Steps {
+		if _, isRepeated := positions[s.App]; isRepeated {
+			return app.Invalid("the plan has two steps for %.100q", s.App)
+		}
+		positions[s.App] = i
+	}
+
+	dependencies := 0
+	for i, s := range j.Steps {
+		dependencies += len(s.DependsOn)
+		if max(s.Want.Instances, s.Have.App.Instances) > app.MaxInstances {
+			return app.Invalid("%.100q can have at most %d instances", s.App, app.MaxInstances)
+		}
+		for _, d := range s.DependsOn {
+			if position, isPlanned := positions[d.App]; isPlanned && position >= i {
+				return app.Invalid("the step of %.100q must come after its dependency %.100q", s.App, d.App)
+			}
+		}
+	}
+	if dependencies > maxDependencies {
+		return app.Invalid("the apps of a plan can have at most %d dependencies: deploy them in several sets", maxDependencies)
+	}
+	return nil
+}
+
+// Projects returns the sorted projects of the apps that j concerns.
+func (j *AcceptedJob) Projects() (projects []string) {
+	for _, s := range j.sent.Job.Steps {
+		projects = append(projects, app.ProjectOf(s.App))
+	}
+	return apply.SortedSet(projects)
+}
+
+// CarryOut makes the changes through log.Brain, and returns the report for their releases. It passes its progress to log.Progress and
+// to send, never concurrently. ctx ends for Ctrl-C, and cancelled when the releases have been cancelled.
+func (j *AcceptedJob) CarryOut(ctx, cancelled context.Context, log *apply.Env, send func(any)) app.ReleaseReport {
+	logged := newPlayer(ctx, New(log))
+	defer logged.close()
+
+	var order sync.Mutex
+	events := &recorder{emit: func(ev event) {
+		order.Lock()
+		defer order.Unlock()
+		logged.play(ev)
+		send(ev)
+	}}
+
+	sent := j.sent
+	e := &apply.Env{Brain: log.Brain, Progress: events, Timeout: sent.Timeout, NoWait: sent.NoWait, Program: sent.Program, Brief: sent.Brief}
+	j.c = newConvergence(New(e), sent.Job)
+	j.c.release = &release{Env: e, reservation: apply.ReservationUntil(cancelled)}
+	if sent.Attached {
+		j.c.onOrdered = events.ordered
+	}
+
+	crash := apply.Guard(func() error {
+		j.last = j.c.carryOut(app.WithReleaseKey(ctx, j.key))
+		return nil
+	})
+	if crash != nil {
+		j.last = outcome{progress: app.ReleaseFailed, err: crash}
+	}
+	return newReport(j.last.progress, j.last.err)
+}
+
+// RestoreRestartPolicies does what a command in the foreground does at its end, for one that has left during CarryOut.
+func (j *AcceptedJob) RestoreRestartPolicies(ctx context.Context) error {
+	if !j.sent.Attached {
+		return nil
+	}
+	return apply.Guard(func() error { return j.c.restoreRestartPolicies(ctx) })
+}
+
+// An Ending says what the releases have made of a job's report.
+type Ending struct {
+	Refusal  error // why a release didn't accept it
+	Complete bool  // no change is missing, so an interrupted release goes on
+	Offset   int64 // where the job's own lines end in the output of its release
+}
+
+// LastEvent returns the value that ends the progress of CarryOut.
+func (j *AcceptedJob) LastEvent(end Ending) any {
+	err := j.last.err
+	if err == nil && end.Refusal != nil {
+		err = apply.Fail(apply.Failed, end.Refusal)
+	}
+
+	last := sentOutcome{Ran: j.last.ran, Progress: j.last.progress, Failure: newSentError(err), Complete: end.Complete, Offset: end.Offset}
+	for _, s := range j.c.job.Steps {
+		last.Steps = append(last.Steps, stepResult{Stored: s.Stored, Failure: newSentError(s.Err)})
+	}
+	return event{Kind: eventOutcome, Outcome: &last}
+}

@@ -1,0 +1,152 @@
+package execute
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"lattice/api"
+	"lattice/api/client"
+	"lattice/app"
+	"lattice/apply"
+	"lattice/apply/await"
+	"lattice/apply/plan"
+)
+
+// This file is the command's side of a job that the leader carries out. accept.go is the leader's.
+
+// delegate sends the job to the leader, and shows what that does. isDelegated is false if the leader has refused the job untouched.
+func (c *convergence) delegate(ctx context.Context) (o outcome, isDelegated bool) {
+	r := c.release
+	encoded, err := json.Marshal(c.sentJob())
+	if err != nil {
+		return outcome{err: r.end(ctx, app.ReleaseFailed, fmt.Errorf("encode the plan: %w", err))}, true
+	}
+
+	shown := newPlayer(ctx, c.Executor)
+	if c.job.Attached { // the foreground warns of the same ports
+		shown.warn = func(text string) { c.ports.Warn(c.Progress, text) }
+	}
+
+	var last *sentOutcome
+	request := app.ReleasePlan{Key: r.key, Projects: r.projects, Plan: encoded}
+	err = c.Brain.ExecuteRelease(ctx, request, r.ids[0], func(line json.RawMessage) error {
+		var ev event
+		if err := json.Unmarshal(line, &ev); err != nil {
+			return fmt.Errorf("decode the release's progress: %w", err)
+		}
+
+		switch ev.Kind {
+		case eventOrdered:
+			c.noteOrdered(ev.Step)
+		case eventOutcome:
+			last = ev.Outcome
+			return client.ErrDone
+		}
+		shown.play(ev)
+		return nil
+	})
+	shown.close()
+
+	if errors.Is(err, app.ErrInvalid) || errors.Is(err, api.ErrTooManyRequests) {
+		if !errors.Is(err, api.ErrMethodNotAllowed) { // a brain of version 0.3.0 carries out no plans
+			c.Progress.Warn("keep this command running, because the brain can't take over its plan: %v", err)
+		}
+		return outcome{}, false
+	}
+
+	defer r.reservation.GiveUp()
+	r.stopLease()
+	if last != nil {
+		return c.conclude(ctx, *last), true
+	}
+
+	c.isLeftToLeader = true
+	if ctx.Err() != nil {
+		c.Progress.Info("\nThe brain finishes or undoes the release: '%s release show %s' says which.", c.ProgramName(), r.ids[0])
+		return outcome{err: ctx.Err()}, true
+	}
+	if errors.Is(err, app.ErrUnavailable) {
+		err = c.followRelease(ctx)
+	}
+	return outcome{ran: err == nil, err: err}, true
+}
+
+// noteOrdered takes over what the leader knows about a service that has got its orders.
+func (c *convergence) noteOrdered(sent sentStep) {
+	if s := c.find(sent.App); s != nil {
+		s.Have = sent.Have
+		s.endOrdering()
+	}
+}
+
+// conclude takes over the results of the job, and shows what becomes of a release that hasn't succeeded.
+func (c *convergence) conclude(ctx context.Context, last sentOutcome) outcome {
+	for i, result := range last.Steps[:min(len(last.Steps), len(c.job.Steps))] {
+		c.job.Steps[i].Stored = result.Stored
+		c.job.Steps[i].Err = result.Failure.err()
+	}
+
+	o := outcome{ran: last.Ran, progress: last.Progress, err: last.Failure.err()}
+	for _, id := range c.release.ids {
+		switch {
+		case o.progress == app.ReleaseFailed:
+			c.release.awaitUndo(ctx, id, last.Offset, o.err)
+		case o.progress == app.ReleaseAbandoned && last.Complete:
+			c.Progress.Info("\nAll changes were made, so the release goes on: '%s release cancel %s' undoes it.", c.ProgramName(), id)
+		case o.progress == app.ReleaseAbandoned:
+			c.Progress.Info("\nThe brain undoes the release: '%s release show %s' follows that.", c.ProgramName(), id)
+		}
+	}
+	return o
+}
+
+// followRelease waits for the end of a job whose progress was cut off, and returns the command's error.
+func (c *convergence) followRelease(ctx context.Context) error {
+	c.Progress.Warn("lost the connection, or the leader has changed; following the release from its beginning")
+
+	for _, id := range c.release.ids {
+		ended, err := c.Brain.FollowDeploy(ctx, id, func(text string) { apply.Relay(c.Progress, text) })
+		if err != nil {
+			return fmt.Errorf("%w\n'%s release show %s' says how the release has ended, or follows it", err, c.ProgramName(), id)
+		}
+		if ended.State != app.DeploySucceeded {
+			return apply.Fail(apply.Failed, fmt.Errorf("release %d of %s hasn't succeeded: %s", ended.Number, ended.Project, ended.Error))
+		}
+	}
+
+	// A new leader accepts a release whose apps have all been changed. The command may have asked for more.
+	for _, s := range c.job.Steps {
+		if err := c.checkStep(ctx, s); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkStep returns an error unless the cluster is as a step should have left it.
+func (c *convergence) checkStep(ctx context.Context, s plan.Step) error {
+	unfinished := func(what string) error {
+		return &apply.Failure{Kind: apply.Failed, Err: fmt.Errorf("%s %s", s.App, what), Hint: "run the same command again"}
+	}
+	now, err := c.Brain.App(ctx, s.App)
+	isGone := errors.Is(err, app.ErrNotFound) || (err == nil && now.App.Image == "")
+	shouldRun := !c.NoStart && !s.Want.Stopped && !(c.job.Applying && s.Have.App.Stopped)
+
+	switch {
+	case !s.IsApp() && isGone:
+		return nil
+	case err != nil:
+		return fmt.Errorf("check %s: %w", s.App, err)
+	case !s.IsApp():
+		return unfinished("wasn't removed")
+	case !shouldRun:
+		return nil
+	case now.App.Stopped:
+		return unfinished("wasn't started")
+	case c.AwaitHealth:
+		return await.Quiet{Env: c.Env, App: s.App}.Ready(ctx, false)
+	}
+	return nil
+}

@@ -1,0 +1,220 @@
+package clustertest_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"lattice/api/client"
+	"lattice/app"
+	"lattice/apply"
+	"lattice/apply/execute"
+	"lattice/apply/plan"
+	"lattice/apply/prepare"
+)
+
+//test:race
+func TestLeaderCarriesOutPlans(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]func(*busyShop){
+		"closed terminal":    (*busyShop).testPlanOutlastsItsCommand,
+		"unattended failure": (*busyShop).testUnattendedFailureIsAnAlert,
+		"closed foreground":  (*busyShop).testLostForegroundGetsItsPoliciesBack,
+		"lost connection":    (*busyShop).testCommandFindsItsReleaseAgain,
+		"Ctrl-C":             (*busyShop).testInterruptedPlanIsUndone,
+		"removed user":       (*busyShop).testPlanEndsWithItsUser,
+		"forged plan":        (*busyShop).testPlanHasOnlyItsUsersRights,
+		"malformed plan":     (*busyShop).testMalformedPlanOnlyFails,
+	} {
+		runVirtual(t, name, func(t *testing.T) { test(newBusyShop(t)) })
+	}
+}
+
+// A notingProgress adds the lines of a command to the output of a busyShop.
+type notingProgress struct {
+	apply.Silent
+	c *busyShop
+}
+
+func (p notingProgress) Info(format string, args ...any) {
+	p.c.note(&p.c.output, fmt.Sprintf(format, args...))
+}
+
+func (p notingProgress) Warn(format string, args ...any) { p.Info(format, args...) }
+
+// upWith deploys version 2 through another client.
+func (c *busyShop) upWith(who *client.Client) <-chan error {
+	e := c.engine()
+	e.Brain = who
+	d := must(prepare.Files(c.t.Context(), e, c.load(2), plan.Options{}))(c.t)
+	return inBackground(func() error { return execute.New(e).Up(c.t.Context(), d) })
+}
+
+// leaveDuringMigration begins to deploy version 2, closes the terminal, and returns the ID of the release.
+func (c *busyShop) leaveDuringMigration() string {
+	ctx, leave := context.WithCancelCause(c.context())
+	running := c.upIn(ctx, 2)
+	leave(client.ErrDetached)
+	<-running
+	return c.newest(app.OperationDeploy, app.OperationRunning).ID
+}
+
+// awaitRelease waits for the end of a release, which must have a state, and returns its output.
+func (c *busyShop) awaitRelease(id string, want app.DeployState) (output string) {
+	c.t.Helper()
+	if d := must(c.FollowDeploy(c.t.Context(), id, func(text string) { output += text }))(c.t); d.State != want {
+		c.t.Fatalf("the release is %s (%s), want %s:\n%s", d.State, d.Error, want, output)
+	}
+	return output
+}
+
+func (c *busyShop) hasDeployAlert() bool {
+	return slices.ContainsFunc(must(c.Alerts(c.t.Context()))(c.t), func(a app.Alert) bool { return a.Rule == app.AlertDeploy })
+}
+
+func (c *busyShop) testPlanOutlastsItsCommand() {
+	output := c.awaitRelease(c.leaveDuringMigration(), app.DeploySucceeded)
+	c.expectVersion("shop", 2)
+	if !strings.Contains(output, "web.shop updated") {
+		c.t.Errorf("the release's output is %q", output)
+	}
+	if got := c.joined(&c.steps); got != "begin-1 end-1 begin-2 end-2" {
+		c.t.Errorf("the migrations ran as %s", got)
+	}
+}
+
+func (c *busyShop) testUnattendedFailureIsAnAlert() {
+	id := c.leaveDuringMigration()
+	must(c.Order(c.t.Context(), "migrate.shop", app.Order{Action: app.OrderKill}))(c.t)
+
+	c.awaitRelease(id, app.DeployFailed)
+	c.expectVersion("shop", 1)
+	c.Wait("there is an alert", c.hasDeployAlert)
+}
+
+func (c *busyShop) testLostForegroundGetsItsPoliciesBack() {
+	ctx, leave := context.WithCancelCause(c.context())
+	d := must(prepare.Files(ctx, c.engine(), c.load(2), plan.Options{}))(c.t)
+	attachment := execute.Attachment{
+		Leave:  func() bool { return true },
+		Line:   func(app.LogLine) error { return nil },
+		Exited: func(app.Instance, bool) {},
+	}
+	running := inBackground(func() error { return onlyError(execute.New(c.engine()).UpAttached(ctx, d, attachment)) })
+	leave(client.ErrDetached)
+	<-running
+
+	c.awaitRelease(c.newest(app.OperationDeploy, app.OperationRunning).ID, app.DeploySucceeded)
+	c.expectVersion("shop", 2)
+	c.Wait("web is restarted after a failure", func() bool { return c.Status("web.shop").App.Restart == app.RestartOnFailure })
+}
+
+func (c *busyShop) testCommandFindsItsReleaseAgain() {
+	laptop := c.AddCell("laptop") // the volume keeps the migration on the other cell
+	running := c.upWith(c.ClientOn(laptop))
+	laptop.Disconnect()
+	time.Sleep(5 * time.Second)
+	laptop.Reconnect()
+
+	check(c.t, <-running)
+	c.expectVersion("shop", 2)
+	c.expectOutput("lost the connection")
+	c.expectOutput("web.shop updated")
+}
+
+func (c *busyShop) testInterruptedPlanIsUndone() {
+	ctx, interrupt := context.WithCancel(c.context())
+	running := c.upIn(ctx, 2)
+	id := c.newest(app.OperationDeploy, app.OperationRunning).ID
+	interrupt()
+	if err := <-running; !errors.Is(err, context.Canceled) {
+		c.t.Errorf("got %v", err)
+	}
+	c.expectOutput("The brain undoes the release: 'ltc release show " + id)
+
+	check(c.t, <-c.up(3))
+	c.awaitRelease(id, app.DeployInterrupted)
+	if got := c.joined(&c.steps); got != "begin-1 end-1 begin-2 end-2 begin-3 end-3" {
+		c.t.Errorf("the migrations ran as %s", got)
+	}
+	if c.hasDeployAlert() {
+		c.t.Error("Ctrl-C has raised an alert")
+	}
+}
+
+func (c *busyShop) testPlanEndsWithItsUser() {
+	running := c.upWith(addUser(c.t, c.Cluster, "editor", "shop").Client)
+	o := c.newest(app.OperationDeploy, app.OperationRunning)
+	check(c.t, c.RemoveUser(c.t.Context(), o.User))
+	if err := <-running; !errors.Is(err, app.ErrUnauthorized) {
+		c.t.Errorf("got %v", err)
+	}
+	c.awaitRelease(o.ID, app.DeployInterrupted)
+	c.expectVersion("shop", 1)
+}
+
+// submit has the leader carry out a plan in a new release of the project shop, and returns the release and all progress.
+func (c *busyShop) submit(who *client.Client, text string) (id, progress string) {
+	c.t.Helper()
+	ctx := c.t.Context()
+	key := app.NewGUID()
+	request := app.ReleaseRequest{Project: "shop", Trigger: app.TriggerUp, Key: key, Changed: []string{"web.shop"}}
+	id = must(who.BeginRelease(ctx, request))(c.t).ID
+
+	p := app.ReleasePlan{Key: key, Projects: []string{"shop"}, Plan: []byte(text)}
+	if err := c.ExecuteRelease(ctx, p, id, nil); !errors.Is(err, app.ErrInvalid) {
+		c.t.Errorf("another user's plan for the release: got %v", err)
+	}
+	_ = who.ExecuteRelease(ctx, p, id, func(line json.RawMessage) error { // the stream ends in an error either way
+		progress += string(line)
+		return nil
+	})
+	return id, progress
+}
+
+func (c *busyShop) testPlanHasOnlyItsUsersRights() {
+	editor := addUser(c.t, c.Cluster, "editor", "shop").Client
+	c.Create("web.bank", 1, app.Spec{Env: map[string]string{"PIN": "4711"}})
+
+	for _, text := range []string{
+		`{"Applying": true, "Steps": [{"App": "web.bank", "Action": "remove"}]}`,
+		`{"Steps": [{"App": "web.bank", "Action": "remove", "Have": {"app": {"name": "web.bank"}}}]}`,
+		`{"Applying": true, "Steps": [{"App": "web.bank", "Action": "update", "SecretOnly": true}]}`,
+		`{"Applying": true, "Steps": [{"App": "web.bank", "Action": "keep"}]}`,
+		`{"Handovers": [{"Predecessor": "web.bank", "Successor": "web.shop"}]}`,
+		`{"Secrets": [{"Name": "key.bank", "Content": "eA=="}]}`,
+		`{"Steps": [{"App": "root.shop", "Action": "create",
+			"Want": {"name": "root.shop", "image": "cluster/shop/web", "instances": 1, "privileged": true}}]}`,
+	} {
+		id, progress := c.submit(editor, text)
+		must(c.FollowDeploy(c.t.Context(), id, func(string) {}))(c.t)
+		if !strings.Contains(progress, `"outcome"`) || strings.Contains(progress, "4711") {
+			c.t.Errorf("%s: the progress is %s", text, progress)
+		}
+	}
+
+	apps := must(c.Apps(c.t.Context()))(c.t)
+	secrets := must(c.Secrets(c.t.Context()))(c.t)
+	if len(apps) != 3 || len(secrets) > 0 || c.Status("web.bank").RunningCount() != 1 {
+		c.t.Errorf("the plans have left %+v and %+v", apps, secrets)
+	}
+}
+
+func (c *busyShop) testMalformedPlanOnlyFails() {
+	editor := addUser(c.t, c.Cluster, "editor", "shop").Client
+	for _, text := range []string{
+		`{"Conversions": [{}]}`,
+		`{"Steps": [{"App": "web.shop", "Action": "update"}]}`,
+		`{"Steps": [{"App": "gone.shop", "Action": "keep", "Have": {"app": {"stopped": true}}},
+			{"App": "web.shop", "Action": "keep", "DependsOn": [{"App": "gone.shop", "Restart": true}]}]}`,
+	} {
+		id, _ := c.submit(editor, text)
+		c.awaitRelease(id, app.DeployFailed)
+	}
+	check(c.t, <-c.up(2))
+}
