@@ -71,9 +71,10 @@ func TestDownloadedBlobsAreCommitted(t *testing.T) {
 			}
 
 			u.Close()
-			if list, err := b.List(ctx); err != nil || len(list) != 1 || list[0].Partial {
-				t.Errorf("just pulled: %+v %v", list, err)
-			}
+			waitUntil(ctx, t, "the image is complete", func() bool { // a client can have the last byte before its download has ended
+				list, err := b.List(ctx)
+				return err == nil && len(list) == 1 && !list[0].Partial
+			})
 
 			if tt.end {
 				if err := b.Close(); err != nil {
