@@ -249,7 +249,7 @@ func (m *Manager) create(ctx context.Context, o order) error {
 	if err := m.copyReleases(ctx, o); err != nil {
 		return err
 	}
-	return m.finish(ctx, o, apps)
+	return m.finish(ctx, o, apps, true)
 }
 
 // copySecrets gives the fork the parent's secrets and services, and returns the services that lose their credentials.
@@ -350,7 +350,7 @@ func (m *Manager) scrub(ctx context.Context, o order, apps []app.App) error {
 	if err := m.install(ctx, name, needed); err != nil {
 		return err
 	}
-	if err := m.start(ctx, name, needed); err != nil {
+	if err := m.start(ctx, name, runningNames(needed)); err != nil {
 		return fmt.Errorf("start the apps that scrub the data: %w", err)
 	}
 
@@ -409,7 +409,8 @@ func (m *Manager) copyReleases(ctx context.Context, o order) error {
 }
 
 // finish starts the apps that aren't stopped. A fork whose apps don't start stays, because they may only need a connection.
-func (m *Manager) finish(ctx context.Context, o order, apps []app.App) error {
+// hasSucceeded says whether all earlier steps have.
+func (m *Manager) finish(ctx context.Context, o order, apps []app.App, hasSucceeded bool) error {
 	name := o.project.Name
 	err := m.editRecord(name, func(rec *record) {
 		rec.Complete = true
@@ -428,8 +429,14 @@ func (m *Manager) finish(ctx context.Context, o order, apps []app.App) error {
 		return err
 	}
 
+	if hasSucceeded {
+		if err := m.editRecord(name, func(rec *record) { rec.Starting = runningNames(apps) }); err != nil {
+			return err
+		}
+	}
+
 	o.progress("Starting the apps")
-	return m.start(ctx, name, apps)
+	return m.start(ctx, name, runningNames(apps))
 }
 
 func (m *Manager) publicHosts(project string) (hosts []string) {

@@ -43,11 +43,19 @@ func CheckEntry(ctx context.Context, sched *scheduler.Scheduler, project string)
 	return fork.CheckEntry(app.PrincipalFromContext(ctx), p, sched.Project(p.Fork.Parent))
 }
 
-// start starts the fork's apps that aren't stopped in wanted, and waits until they work.
-func (m *Manager) start(ctx context.Context, name string, wanted []app.App) error {
-	apps := slices.DeleteFunc(m.statusesIn(name), func(s app.Status) bool {
-		return !slices.ContainsFunc(wanted, func(a app.App) bool { return a.Name == s.App.Name && a.DesiredInstances() > 0 })
-	})
+// runningNames returns the names of the apps that aren't stopped.
+func runningNames(apps []app.App) (names []string) {
+	for _, a := range apps {
+		if a.DesiredInstances() > 0 {
+			names = append(names, a.Name)
+		}
+	}
+	return names
+}
+
+// start starts some of the fork's apps, and waits until they work.
+func (m *Manager) start(ctx context.Context, name string, wanted []string) error {
+	apps := slices.DeleteFunc(m.statusesIn(name), func(s app.Status) bool { return !slices.Contains(wanted, s.App.Name) })
 	return m.withEngine(ctx, name, func(e *apply.Env) error {
 		return execute.StartAndAwait(ctx, e, inspect.ProjectContents{Name: name, Apps: apps})
 	})

@@ -77,6 +77,9 @@ type record struct {
 	Complete bool   `json:"complete,omitempty"` // the fork has been created, so it may have data of its own
 	Saved    *saved `json:"saved,omitempty"`    // until a refresh has succeeded
 
+	// Starting has the apps to start, if nothing else is left of a creation or a refresh. A new leader then finishes that.
+	Starting []string `json:"starting,omitempty"`
+
 	Error string `json:"error,omitempty" secret:"value"` // the details of app.Fork.Error, which may quote data
 }
 
@@ -103,6 +106,7 @@ func Open(cfg Config) (m *Manager, err error) {
 	if m.records, err = table.Open[record](cfg.Store, recordKind); err != nil {
 		return nil, err
 	}
+	recovery.Register(cfg.Operations, m.reportResult)
 	m.variables, err = table.Open[map[string]string](cfg.Store, variablesKind)
 	return m, err
 }

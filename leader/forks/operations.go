@@ -11,6 +11,29 @@ import (
 	"lattice/operations"
 )
 
+// recovery tells how the fork with a name has fared after a change of the leader. The work is sweep's, which also sees forks without an
+// operation, as in a restored store.
+var recovery = operations.Recovery[string]{Kinds: []app.OperationKind{app.OperationFork, app.OperationRefresh}}
+
+// reportResult is the settler of recovery.
+func (m *Manager) reportResult(ctx context.Context, _ app.Operation, name string) error {
+	f, err := m.Await(app.WithPrincipal(operations.ForUndo(ctx), app.System()), name, func(string) {})
+	switch {
+	case errors.Is(err, app.ErrNotFound):
+		return errors.New("the fork was removed")
+	case err != nil:
+		return err
+	case f.Error != "":
+		return errProblem(name)
+	}
+	return nil
+}
+
+// errProblem returns the error of an operation on a fork. The details can quote data, so only those who may enter the fork see them.
+func errProblem(name string) error {
+	return app.WithRemedies(errors.New("the fork has a problem"), app.NewRemedy("says which", "fork", "show", name))
+}
+
 // operate calls work as an operation, once no other operation is changing the parent. work gets an order for the parent as it is then.
 func (m *Manager) operate(
 	ctx context.Context, kind app.OperationKind, o order, progress func(string), work func(context.Context, order) error,
@@ -44,8 +67,9 @@ func (m *Manager) operate(
 	id := op.Record().ID
 	m.editJob(o.project.Name, func(j *job) { j.operation = id })
 
-	var failure error // it can quote data, which the fork only shows to those who may enter it
+	var failure error // with the details
 	err = op.Run(func(ctx context.Context) error {
+		recovery.Checkpoint(ctx, o.project.Name)
 		o, failure = m.withCurrentParent(ctx, o)
 		if failure == nil {
 			o.progress = func(text string) {
@@ -59,8 +83,7 @@ func (m *Manager) operate(
 			failure = fmt.Errorf("%w: %w", context.Cause(ctx), failure)
 		}
 		if failure != nil {
-			return app.WithRemedies(errors.New("the fork has a problem"),
-				app.NewRemedy("says which", "fork", "show", o.project.Name))
+			return errProblem(o.project.Name)
 		}
 		return nil
 	})

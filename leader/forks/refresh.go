@@ -128,7 +128,7 @@ func (m *Manager) refresh(ctx context.Context, o order, isScrubbed bool) error {
 	if err := m.restore(ctx, name, own); err != nil {
 		return err
 	}
-	return errors.Join(err, m.finish(ctx, o, own.Apps))
+	return errors.Join(err, m.finish(ctx, o, own.Apps, err == nil))
 }
 
 // copyAndScrub gives the fork its parent's current data, and scrubs that. It returns the order with the fork's new record.

@@ -104,6 +104,8 @@ func (m *Manager) sweep(ctx context.Context) {
 			err = m.distrust(ctx, p.Name)
 		case isRemoving:
 			m.beginDeletion(p.Name)
+		case p.Fork.State == app.ForkStarting && len(rec.Starting) > 0:
+			m.begin(app.System(), p.Name, func(ctx context.Context, _ func(string)) error { return m.start(ctx, p.Name, rec.Starting) })
 		case !p.Fork.IsSettled():
 			m.begin(app.System(), p.Name, func(context.Context, func(string)) error { return errInterrupted })
 		case !p.Fork.ExpiresAt.IsZero() && time.Now().After(p.Fork.ExpiresAt):
@@ -203,6 +205,12 @@ func (m *Manager) settle(ctx context.Context, name string, failure error) error 
 	}
 
 	rec, _ := m.records.Get(name)
+	if len(rec.Starting) > 0 {
+		if err := m.editRecord(name, func(rec *record) { rec.Starting = nil }); err != nil {
+			return err
+		}
+	}
+
 	state, advice := app.ForkFailed, ""
 	summary := notRefreshed
 	switch {

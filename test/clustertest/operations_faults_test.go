@@ -26,6 +26,8 @@ const (
 type faultShop struct {
 	*clustertest.Cluster
 	t      *testing.T
+	dir    string
+	cells  map[string]*clustertest.Node
 	rounds int // for names that are only used once
 }
 
@@ -59,6 +61,14 @@ var interruptibles = map[string]interruptible{
 	"move with snapshots": {kind: app.OperationMove, prepare: (*faultShop).move, hasSnapshots: true},
 	"snapshot rollback":   {kind: app.OperationRestore, prepare: (*faultShop).rollBack, hasSnapshots: true},
 	"clone":               {kind: app.OperationClone, prepare: (*faultShop).clone, hasSnapshots: true},
+
+	"deploy":   {kind: app.OperationDeploy, prepare: (*faultShop).deploy},
+	"rollback": {kind: app.OperationRollback, prepare: (*faultShop).rollBackProject},
+	"drill":    {kind: app.OperationDrill, prepare: (*faultShop).drill},
+	"fork":     {kind: app.OperationFork, prepare: (*faultShop).fork, hasSnapshots: true},
+	"refresh":  {kind: app.OperationRefresh, prepare: (*faultShop).refresh, hasSnapshots: true},
+	"snapshot": {kind: app.OperationSnapshot, prepare: (*faultShop).takeSnapshot, hasSnapshots: true},
+	"failover": {kind: app.OperationFailover, prepare: (*faultShop).failOver, hasSnapshots: true},
 }
 
 // Each operation meets each fault at its beginning, in its middle and at its end. Its record must then say what has become of the data.
@@ -123,9 +133,10 @@ func TestRestoredBrainResumesNoRemoval(t *testing.T) {
 }
 
 func newFaultShop(t *testing.T, hasSnapshots bool) *faultShop {
-	c := &faultShop{Cluster: clustertest.New(t), t: t}
-	c.AddCell("a", clustertest.WithPeerPort)
-	c.AddCell("b", clustertest.WithPeerPort)
+	c := &faultShop{Cluster: clustertest.New(t), t: t, dir: t.TempDir(), cells: map[string]*clustertest.Node{}}
+	for _, name := range []string{"a", "b"} {
+		c.cells[name] = c.AddCell(name, clustertest.WithPeerPort)
+	}
 	c.Program("notebook", func(p *clustertest.Process) int {
 		code := notebook(p)
 		select {
