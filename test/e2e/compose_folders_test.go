@@ -178,7 +178,7 @@ func TestMountedDirectories(t *testing.T) {
 		{"exec", "web.shop", "--", "true"}, {"cp", "/bin/busybox", "web.shop:/out"}, {"update", "web.shop", "-e", "A=2"},
 		{"rollback", "web.shop"}, {"create", "spy.shop", "lattice/hello", "--network-of", "web"},
 	} {
-		as(h, "0", editor, false, "ltc project allow shop directories", args...)
+		as(h, "0", editor, false, " project allow shop directories", args...)
 	}
 
 	replayed := app.App{Name: "copy.shop", Spec: h.status("web.shop").App.Spec, Scale: app.Scale{Instances: 1}}

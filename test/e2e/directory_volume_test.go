@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/json"
 	"encoding/pem"
 	"net/http"
 	"net/http/httptest"
@@ -333,13 +334,18 @@ func (h *host) exportAsAdvised(args ...string) {
 }
 
 // ltcHeldAt runs ltc, holds back its first request that begins with "METHOD /path" while the app is stopped, and calls
-// meanwhile. It returns what ltc has printed, and its error.
+// meanwhile. It returns what ltc has printed, and its error. As with a brain of version 0.3.0, ltc carries out its plan itself.
 func (h *host) ltcHeldAt(request, name string, meanwhile func(), args ...string) (string, error) {
 	h.t.Helper()
 	brain := proxyTo("https", h.addr+":7443")
 	brain.Transport = &http.Transport{DisableKeepAlives: true, DialContext: h.dial, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
 	arrived := make(chan chan struct{})
 	proxy := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == api.ExecuteRelease.Pattern {
+			w.WriteHeader(http.StatusMethodNotAllowed)
+			_ = json.NewEncoder(w).Encode(api.NewErrorBody(api.ErrMethodNotAllowed)) // ltc fails without it
+			return
+		}
 		if strings.HasPrefix(r.Method+" "+r.URL.Path, request) {
 			released := make(chan struct{})
 			arrived <- released
