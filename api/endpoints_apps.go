@@ -314,26 +314,26 @@ var (
 		Returns: "The service was removed.",
 		Params:  []Param{param[bool](InQuery, "data", "Also delete a managed service's data, even if the service was removed earlier.")},
 	})
-	ListServiceTemplates = declare[None, []app.ServiceTemplate]("secrets.listServiceTemplates", "GET /service-templates", Operation{
+	ListServiceTemplates = declare[None, []app.DatabaseTemplate]("secrets.listServiceTemplates", "GET /service-templates", Operation{
 		Role:    Viewers,
 		Scope:   NoProject,
 		Summary: "List the databases that Lattice can create",
 		Returns: "The templates.",
 	})
-	CreateService = declare[ServiceRequest, app.Service]("secrets.createService", "POST /services/:name", Operation{
+	CreateService = declare[DatabaseRequest, app.Service]("secrets.createService", "POST /services/:name", Operation{
 		Role:    Editors,
 		Scope:   ByName,
 		Summary: "Create a database from a template",
 		Returns: "The service, without its credentials. Its app is still starting.",
 	})
-	UpgradeService = declare[ServiceUpgrade, ServiceProgress]("secrets.upgradeService", "POST /services/:name/upgrade", Operation{
+	UpgradeService = declare[DatabaseUpgrade, DatabaseProgress]("secrets.upgradeService", "POST /services/:name/upgrade", Operation{
 		Role:     Editors,
 		Scope:    ByName,
 		Produces: JSONLines,
 		Summary:  "Move a managed service to another major version. Closing the connection cancels that.",
 		Returns:  "A stream of progress reports. The last line is the result, or an `ErrorBody`.",
 	})
-	RollBackService = declare[None, ServiceProgress]("secrets.rollBackService", "POST /services/:name/rollback", Operation{
+	RollBackService = declare[None, DatabaseProgress]("secrets.rollBackService", "POST /services/:name/rollback", Operation{
 		Role:     Editors,
 		Scope:    ByName,
 		Produces: JSONLines,

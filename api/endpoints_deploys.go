@@ -13,21 +13,21 @@ const ReleaseHeader = "Lattice-Release"
 
 // The endpoints for deploys.
 var (
-	ListDeploys = declare[None, []app.Deploy]("logs.listDeploys", "GET /deploys", Operation{
+	ListDeploys = declare[None, []app.Release]("logs.listDeploys", "GET /deploys", Operation{
 		Role:    Viewers,
 		Scope:   ByFilter,
 		Summary: "List the releases",
 		Returns: "The last deploys, newest first.",
 		Params:  []Param{param[string](InQuery, "project", "Only the deploys of this project.")},
-	}).filtered(byProject(func(v app.Deploy) string { return v.Project }))
-	StartDeploy = declare[app.DeployRequest, app.Deploy]("logs.startDeploy", "POST /deploys", Operation{
+	}).filtered(byProject(func(v app.Release) string { return v.Project }))
+	StartDeploy = declare[app.DeployRequest, app.Release]("logs.startDeploy", "POST /deploys", Operation{
 		Role:    Editors,
 		Scope:   ByBody,
 		Status:  http.StatusAccepted,
 		Summary: "Deploy a Compose file or other files. The brain runs the engine of `ltc apply` on them.",
 		Returns: "The deploy, which goes on in the background.",
 	}).naming(func(r app.DeployRequest) Subjects { return worksIn(r.Project) })
-	UploadDeploy = declare[None, app.Deploy]("logs.uploadDeploy", "POST /deploys/upload", Operation{
+	UploadDeploy = declare[None, app.Release]("logs.uploadDeploy", "POST /deploys/upload", Operation{
 		Role:     Editors,
 		Scope:    ByHandler,
 		Status:   http.StatusAccepted,
@@ -52,13 +52,13 @@ var (
 		Summary: "Find out what a deploy would do",
 		Returns: "The plan, or what is wrong with the files.",
 	}).naming(func(r app.DeployRequest) Subjects { return worksIn(r.Project) })
-	GetDeploy = declare[None, app.Deploy]("logs.getDeploy", "GET /deploys/:id", Operation{
+	GetDeploy = declare[None, app.Release]("logs.getDeploy", "GET /deploys/:id", Operation{
 		Role:    Viewers,
 		Scope:   ByDeploy,
 		Summary: "Get a deploy",
 		Returns: "The deploy.",
 	})
-	GetDeployOutput = declare[None, app.DeployOutput]("logs.getDeployOutput", "GET /deploys/:id/output", Operation{
+	GetDeployOutput = declare[None, app.ReleaseOutput]("logs.getDeployOutput", "GET /deploys/:id/output", Operation{
 		Role:    Editors,
 		Scope:   ByDeploy,
 		Summary: "Get the output of a deploy",
@@ -82,7 +82,7 @@ var (
 		Summary:  "Wait until no other operation changes a project, and keep it that way until the release begins or the client disconnects",
 		Returns:  "A stream with the operation, once it has the project. An `ErrorBody` with the code `conflict` follows if it is cancelled.",
 	}).naming(func(r app.ReleaseReservation) Subjects { return worksIn(r.Project) })
-	BeginRelease = declare[app.ReleaseRequest, app.Deploy]("logs.beginRelease", "POST /deploys/begin", Operation{
+	BeginRelease = declare[app.ReleaseRequest, app.Release]("logs.beginRelease", "POST /deploys/begin", Operation{
 		Role:    Editors,
 		Scope:   ByBody,
 		Deploys: true,
@@ -105,7 +105,7 @@ var (
 		Summary: "Report on a release that the client has begun. After 30 seconds without a report, the release counts as abandoned.",
 		Returns: "The report was accepted.",
 	})
-	RollBackProject = declare[app.ProjectRollback, app.Deploy]("logs.rollBackProject", "POST /deploys/rollback", Operation{
+	RollBackProject = declare[app.ProjectRollback, app.Release]("logs.rollBackProject", "POST /deploys/rollback", Operation{
 		Role:    Editors,
 		Scope:   ByBody,
 		Status:  http.StatusAccepted,
@@ -127,7 +127,7 @@ var (
 		Summary: "Get the files of a successful release. Files from a user's machine are only for that user and admins.",
 		Returns: "The files, and whether they can be edited.",
 	})
-	EditRelease = declare[ReleaseEdit, app.Deploy]("logs.editRelease", "POST /deploys/:id/edit", Operation{
+	EditRelease = declare[ReleaseEdit, app.Release]("logs.editRelease", "POST /deploys/:id/edit", Operation{
 		Role:    Editors,
 		Scope:   ByDeploy,
 		Status:  http.StatusAccepted,

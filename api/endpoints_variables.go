@@ -16,7 +16,7 @@ var (
 		Summary: "Get the values of a project's variables",
 		Returns: "The values, also those that are remembered from local deploys.",
 	})
-	ChangeVariables = declare[app.VariablesChange, []app.Deploy]("secrets.changeVariables", "PATCH /variables/:project", Operation{
+	ChangeVariables = declare[app.VariablesChange, []app.Release]("secrets.changeVariables", "PATCH /variables/:project", Operation{
 		Role:    Editors,
 		Scope:   ByProject,
 		Summary: "Set and remove variables of a project. The project need not have apps yet.",

@@ -3396,7 +3396,7 @@ paths:
           description: The releases, which go on in the background. The change is stored when one succeeds, or at once if there are none.
           content:
             application/json:
-              schema: {type: array, items: {$ref: '#/components/schemas/Deploy'}}
+              schema: {type: array, items: {$ref: '#/components/schemas/Release'}}
         "400": {$ref: '#/components/responses/BadRequest'}
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
@@ -3631,7 +3631,7 @@ paths:
         required: true
         content:
           application/json:
-            schema: {$ref: '#/components/schemas/ServiceRequest'}
+            schema: {$ref: '#/components/schemas/DatabaseRequest'}
       responses:
         "200":
           description: The service, without its credentials. Its app is still starting.
@@ -3659,7 +3659,7 @@ paths:
           description: The templates.
           content:
             application/json:
-              schema: {type: array, items: {$ref: '#/components/schemas/ServiceTemplate'}}
+              schema: {type: array, items: {$ref: '#/components/schemas/DatabaseTemplate'}}
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
         default: {$ref: '#/components/responses/Error'}
@@ -3685,13 +3685,13 @@ paths:
         required: true
         content:
           application/json:
-            schema: {$ref: '#/components/schemas/ServiceUpgrade'}
+            schema: {$ref: '#/components/schemas/DatabaseUpgrade'}
       responses:
         "200":
           description: A stream of progress reports. The last line is the result, or an `ErrorBody`.
           content:
             application/x-ndjson:
-              schema: {$ref: '#/components/schemas/ServiceProgress'}
+              schema: {$ref: '#/components/schemas/DatabaseProgress'}
         "400": {$ref: '#/components/responses/BadRequest'}
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
@@ -3719,7 +3719,7 @@ paths:
           description: A stream of progress reports. The last line is the result, or an `ErrorBody`.
           content:
             application/x-ndjson:
-              schema: {$ref: '#/components/schemas/ServiceProgress'}
+              schema: {$ref: '#/components/schemas/DatabaseProgress'}
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "404": {$ref: '#/components/responses/NotFound'}
@@ -3942,7 +3942,7 @@ paths:
           description: The last deploys, newest first.
           content:
             application/json:
-              schema: {type: array, items: {$ref: '#/components/schemas/Deploy'}}
+              schema: {type: array, items: {$ref: '#/components/schemas/Release'}}
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "422": {$ref: '#/components/responses/UnprocessableEntity'}
@@ -3968,7 +3968,7 @@ paths:
           description: The deploy, which goes on in the background.
           content:
             application/json:
-              schema: {$ref: '#/components/schemas/Deploy'}
+              schema: {$ref: '#/components/schemas/Release'}
         "400": {$ref: '#/components/responses/BadRequest'}
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
@@ -4027,7 +4027,7 @@ paths:
           description: The deploy, once it has received the files or has ended. It continues in the background.
           content:
             application/json:
-              schema: {$ref: '#/components/schemas/Deploy'}
+              schema: {$ref: '#/components/schemas/Release'}
         "400": {$ref: '#/components/responses/BadRequest'}
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
@@ -4082,7 +4082,7 @@ paths:
           description: The deploy.
           content:
             application/json:
-              schema: {$ref: '#/components/schemas/Deploy'}
+              schema: {$ref: '#/components/schemas/Release'}
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "404": {$ref: '#/components/responses/NotFound'}
@@ -4115,7 +4115,7 @@ paths:
           description: The next lines.
           content:
             application/json:
-              schema: {$ref: '#/components/schemas/DeployOutput'}
+              schema: {$ref: '#/components/schemas/ReleaseOutput'}
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "404": {$ref: '#/components/responses/NotFound'}
@@ -4194,7 +4194,7 @@ paths:
           description: The release. Its ID is empty if it would change neither an app nor the source.
           content:
             application/json:
-              schema: {$ref: '#/components/schemas/Deploy'}
+              schema: {$ref: '#/components/schemas/Release'}
         "400": {$ref: '#/components/responses/BadRequest'}
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
@@ -4289,7 +4289,7 @@ paths:
           description: The new release, which goes on in the background.
           content:
             application/json:
-              schema: {$ref: '#/components/schemas/Deploy'}
+              schema: {$ref: '#/components/schemas/Release'}
         "200":
           description: With `dry_run=true`, a `DeployPlan`.
           content:
@@ -4392,7 +4392,7 @@ paths:
           description: The deploy, which goes on in the background.
           content:
             application/json:
-              schema: {$ref: '#/components/schemas/Deploy'}
+              schema: {$ref: '#/components/schemas/Release'}
         "200":
           description: With `dry_run=true`, a `DeployPlan`.
           content:
@@ -7393,7 +7393,7 @@ components:
           type: string
           format: date-time
         service_template:
-          description: '`service_template` names the template of the managed service that the app provides. It''s empty for other apps.'
+          description: '`service_template` names the template of the managed database that the app provides. It''s empty for other apps.'
           type: string
         orders:
           description: the latest orders for the containers of a `compose` service.
@@ -7944,7 +7944,7 @@ components:
           description: a rollout of the app has begun.
           type: boolean
         variable:
-          description: the variable with a managed service's URL.
+          description: the variable with a managed database's URL.
           type: string
     Brain:
       description: A Brain is the leader's view of a brain in the cluster.
@@ -8942,6 +8942,31 @@ components:
         pre_start:
           description: a hook runs on its volumes before the update.
           type: boolean
+    Database:
+      description: A Database describes the app behind a managed database.
+      type: object
+      required: [volume, image, state]
+      properties:
+        volume:
+          description: '`Volume.source` in the service''s app.'
+          type: string
+        image:
+          description: as in Spec.
+          type: string
+        major:
+          description: the engine's major version, such as 18 or 11.8; empty if it's unknown.
+          type: string
+        state:
+          description: ready, starting, unready, upgrading, stopped or failing.
+          type: string
+        kept:
+          description: what upgrades and rollbacks have replaced, the latest first.
+          type: array
+          items: {$ref: '#/components/schemas/DatabaseVersion'}
+        awaited:
+          description: the sorted names of the bound apps that don't exist now.
+          type: array
+          items: {type: string}
     DatabaseImportResult:
       description: A DatabaseImportResult is the last line in the response to an import.
       type: object
@@ -8949,6 +8974,75 @@ components:
       properties:
         kept:
           description: the name under which the server keeps the data that was replaced.
+          type: string
+    DatabaseProgress:
+      description: DatabaseProgress is a line in the response to an upgrade or a rollback. Exactly one field is set.
+      type: object
+      properties:
+        step:
+          description: what is happening now, for people.
+          type: string
+        result:
+          description: only in the last line.
+          $ref: '#/components/schemas/Database'
+    DatabaseRequest:
+      description: A DatabaseRequest creates a managed database.
+      type: object
+      properties:
+        template:
+          description: the name of an ServiceTemplate.
+          type: string
+        image:
+          description: an image that works like the template's, or only a tag such as 17.
+          type: string
+        display_name:
+          description: as in ServiceSpec.
+          type: string
+        tags:
+          description: in addition to the template's.
+          type: array
+          items: {type: string}
+        memory_mb:
+          description: 'MiB; 0: no limit, unless the project has a quota.'
+          type: integer
+    DatabaseTemplate:
+      description: 'A DatabaseTemplate describes a kind of database that Lattice can create. The result is a managed database: a Service, and an ordinary app with the same name and a volume.'
+      type: object
+      required: [name, description, image, tags]
+      properties:
+        name:
+          description: such as postgres.
+          type: string
+        description:
+          description: one line.
+          type: string
+        image:
+          description: the default, with a pinned major version.
+          type: string
+        tags:
+          description: for `ServiceSpec.tags`.
+          type: [array, "null"]
+          items: {type: string}
+    DatabaseUpgrade:
+      description: A DatabaseUpgrade copies the data of a managed database to another version.
+      type: object
+      properties:
+        image:
+          description: an image, or only a tag such as 18.
+          type: string
+    DatabaseVersion:
+      description: A DatabaseVersion is a volume of a managed database, with the image that can read it.
+      type: object
+      required: [volume, image]
+      properties:
+        volume:
+          description: '`Volume.source` in the service''s app.'
+          type: string
+        image:
+          description: as in Spec.
+          type: string
+        major:
+          description: the engine's major version, such as 18 or 11.8; empty if it's unknown.
           type: string
     Declared:
       description: Declared records what an app's source said at the last deploy. Wherever the app differs from the record, somebody has changed it by hand. The record is only used for comparisons, and its secrets are hidden like the app's. Copies of an app share the record, so it must not be modified.
@@ -9278,98 +9372,6 @@ components:
           description: when the wait ends at the latest.
           type: string
           format: date-time
-    Deploy:
-      description: 'A Deploy is a release of a project, without its secrets: a change of its apps that succeeds or fails as a whole.'
-      type: object
-      required: [id, project, name, trigger, user, state, created_at]
-      properties:
-        id:
-          description: unique in the cluster.
-          type: string
-        project:
-          description: the only project that the deploy can change.
-          type: string
-        name:
-          description: of the set of apps, and of the app if the source is a Dockerfile or for buildpacks.
-          type: string
-        trigger:
-          description: how the deploy was started.
-          $ref: '#/components/schemas/DeployTrigger'
-        user:
-          description: the user whose rights the deploy has.
-          type: string
-        number:
-          description: counts the releases of the project from 1; 0 for a deploy that isn't a release.
-          type: integer
-        user_id:
-          description: empty before users had IDs.
-          type: string
-        by_hand:
-          description: '`by_hand` is true for an edit, and for a rollback to one. Such a release has no source, and only the app that `name` names.'
-          type: boolean
-        repository:
-          description: a URL without credentials, or the name that was pushed to.
-          type: string
-        commit:
-          description: the full hash.
-          type: string
-        subject:
-          description: the first line of the commit's message.
-          type: string
-        state: {$ref: '#/components/schemas/DeployState'}
-        error:
-          description: why the deploy didn't succeed, with advice; may have several lines.
-          type: string
-        temporary:
-          description: the failure may not be the fault of the files, so another attempt makes sense.
-          type: boolean
-        apps:
-          description: the apps that the deploy created, changed or removed, or tried to.
-          type: array
-          items: {type: string}
-        urls:
-          description: the `urls` of the apps, after a successful deploy.
-          type: array
-          items: {type: string}
-        unattended:
-          description: it has failed after its command had returned.
-          type: boolean
-        rollback_to:
-          description: 'of a rollback: the number of the release that it restores.'
-          type: integer
-        held:
-          description: apps that were rolled back, and stay so until a commit changes them.
-          type: array
-          items: {type: string}
-        snapshot:
-          description: of the data that the release could change, from before it did.
-          $ref: '#/components/schemas/ReleaseSnapshot'
-        restored_data:
-          description: 'of a rollback: volumes went back to their snapshots, too.'
-          type: boolean
-        created_at:
-          description: When it was created.
-          type: string
-          format: date-time
-        ended_at:
-          description: zero while the deploy is queued or running.
-          type: string
-          format: date-time
-    DeployOutput:
-      description: A DeployOutput is a part of the output of a `deploy`.
-      type: object
-      required: [text, offset, deploy]
-      properties:
-        text:
-          description: whole lines.
-          type: string
-        offset:
-          description: where the next part begins, in bytes.
-          type: integer
-          format: int64
-        deploy:
-          description: once the deploy has ended, there is no next part.
-          $ref: '#/components/schemas/Deploy'
     DeployPlan:
       description: A DeployPlan describes the changes that a Deploy would make.
       type: object
@@ -9404,7 +9406,7 @@ components:
           description: such as default.
           type: string
         name:
-          description: 'see `Deploy.name`; empty: the project''s.'
+          description: 'see `Release.name`; empty: the project''s.'
           type: string
         files:
           description: contents by relative path, such as compose.yaml.
@@ -9417,18 +9419,6 @@ components:
         reset:
           description: undo the settings that were made by hand.
           type: boolean
-    DeployState:
-      description: |-
-        DeployState is the state of a Deploy.
-
-        - `queued`: waiting for other deploys.
-        - `running`
-        - `succeeded`
-        - `failed`
-        - `cancelled`
-        - `interrupted`: the brain or the client that ran the deploy has stopped.
-      type: string
-      enum: [queued, running, succeeded, failed, cancelled, interrupted]
     DeployStep:
       description: A DeployStep is the action that a Deploy would take for an app.
       type: object
@@ -9447,22 +9437,6 @@ components:
           description: of an update.
           type: array
           items: {$ref: '#/components/schemas/Change'}
-    DeployTrigger:
-      description: |-
-        A DeployTrigger says how a Deploy was started.
-
-        - `push`: git push or ltc deploy.
-        - `git`: a new commit on a branch that is followed.
-        - `api`: a DeployRequest, such as the dashboard sends.
-        - `up`: ltc compose up.
-        - `apply`: ltc apply.
-        - `rollback`: a ProjectRollback.
-        - `update`: an automatic update.
-        - `variables`: a VariablesChange.
-        - `fork`: the release that a fork has from its parent.
-        - `edit`: a change of a single app, as by ltc create, ltc update, the dashboard's form or cf.
-      type: string
-      enum: [push, git, api, up, apply, rollback, update, variables, fork, edit, ""]
     DeployVariable:
       description: A DeployVariable is a variable that a Compose file uses.
       type: object
@@ -11520,7 +11494,7 @@ components:
           type: string
           format: date-time
         service_template:
-          description: '`service_template` names the template of the managed service that the app provides. It''s empty for other apps.'
+          description: '`service_template` names the template of the managed database that the app provides. It''s empty for other apps.'
           type: string
         orders:
           description: the latest orders for the containers of a `compose` service.
@@ -12297,7 +12271,7 @@ components:
       required: [id, kind, subject, state, created_at]
       properties:
         id:
-          description: unique in the cluster; for a release, its `Deploy.id`.
+          description: unique in the cluster; for a release, its `Release.id`.
           type: string
         kind:
           description: what it does.
@@ -12310,7 +12284,7 @@ components:
           description: what it acts on, such as "volume db.shop/data/0".
           type: string
         release:
-          description: the `Deploy.number`, if it has made a release.
+          description: the `Release.number`, if it has made a release.
           type: integer
         user:
           description: who has started it; empty for Lattice itself.
@@ -12329,7 +12303,7 @@ components:
           description: the ID of another operation, while it's waiting.
           type: string
         output:
-          description: '`output` and `error` can quote data, so only the operation''s user and admins get them. A release has its own; see DeployOutput. the last lines.'
+          description: '`output` and `error` can quote data, so only the operation''s user and admins get them. A release has its own; see ReleaseOutput. the last lines.'
           type: array
           items: {type: string}
         error:
@@ -12700,7 +12674,7 @@ components:
           type: string
         trigger:
           description: '`trigger` is git or push while the brain deploys the commits of the branch. Other previews expire.'
-          $ref: '#/components/schemas/DeployTrigger'
+          $ref: '#/components/schemas/ReleaseTrigger'
         state: {$ref: '#/components/schemas/PreviewState'}
         problem:
           description: why it has failed or was skipped, with advice and without secrets.
@@ -12712,7 +12686,7 @@ components:
           description: the ID of the fork's newest release.
           type: string
         set:
-          description: the `Deploy.name` for its deploys; only in the response to a PreviewRequest.
+          description: the `Release.name` for its deploys; only in the response to a PreviewRequest.
           type: string
         urls:
           description: of all its apps.
@@ -12814,7 +12788,7 @@ components:
           description: 'omitted: apps may connect to everything outside.'
           $ref: '#/components/schemas/Egress'
         repositories:
-          description: '`repositories` holds the sorted permissions of deploys from each repository, keyed by `Deploy.repository`.'
+          description: '`repositories` holds the sorted permissions of deploys from each repository, keyed by `Release.repository`.'
           type: object
           additionalProperties: {type: array, items: {$ref: '#/components/schemas/Permission'}}
         domains:
@@ -12933,7 +12907,7 @@ components:
           description: such as default.
           type: string
         release:
-          description: 'a `Deploy.number`; 0: the release before the last change.'
+          description: 'a `Release.number`; 0: the release before the last change.'
           type: integer
         restore_data:
           description: also roll the volumes back to their snapshots.
@@ -13240,6 +13214,83 @@ components:
         mirror:
           description: '`mirror` is the URL of a mirror to try first. `username` and `password` then apply to the mirror.'
           type: string
+    Release:
+      description: A Release is a change of a project's apps that succeeds or fails as a whole. A deploy makes one, and so do a rollback and an edit. It has no secrets.
+      type: object
+      required: [id, project, name, trigger, user, state, created_at]
+      properties:
+        id:
+          description: unique in the cluster.
+          type: string
+        project:
+          description: the only project that the deploy can change.
+          type: string
+        name:
+          description: of the set of apps, and of the app if the source is a Dockerfile or for buildpacks.
+          type: string
+        trigger:
+          description: how the deploy was started.
+          $ref: '#/components/schemas/ReleaseTrigger'
+        user:
+          description: the user whose rights the deploy has.
+          type: string
+        number:
+          description: counts the releases of the project from 1; 0 for a deploy that isn't a release.
+          type: integer
+        user_id:
+          description: empty before users had IDs.
+          type: string
+        by_hand:
+          description: '`by_hand` is true for an edit, and for a rollback to one. Such a release has no source, and only the app that `name` names.'
+          type: boolean
+        repository:
+          description: a URL without credentials, or the name that was pushed to.
+          type: string
+        commit:
+          description: the full hash.
+          type: string
+        subject:
+          description: the first line of the commit's message.
+          type: string
+        state: {$ref: '#/components/schemas/ReleaseState'}
+        error:
+          description: why the deploy didn't succeed, with advice; may have several lines.
+          type: string
+        temporary:
+          description: the failure may not be the fault of the files, so another attempt makes sense.
+          type: boolean
+        apps:
+          description: the apps that the deploy created, changed or removed, or tried to.
+          type: array
+          items: {type: string}
+        urls:
+          description: the `urls` of the apps, after a successful deploy.
+          type: array
+          items: {type: string}
+        unattended:
+          description: it has failed after its command had returned.
+          type: boolean
+        rollback_to:
+          description: 'of a rollback: the number of the release that it restores.'
+          type: integer
+        held:
+          description: apps that were rolled back, and stay so until a commit changes them.
+          type: array
+          items: {type: string}
+        snapshot:
+          description: of the data that the release could change, from before it did.
+          $ref: '#/components/schemas/ReleaseSnapshot'
+        restored_data:
+          description: 'of a rollback: volumes went back to their snapshots, too.'
+          type: boolean
+        created_at:
+          description: When it was created.
+          type: string
+          format: date-time
+        ended_at:
+          description: zero while the deploy is queued or running.
+          type: string
+          format: date-time
     ReleaseEdit:
       description: A ReleaseEdit deploys a changed version of ReleaseFiles.
       type: object
@@ -13272,6 +13323,21 @@ components:
         note:
           description: what would undo an edit.
           type: string
+    ReleaseOutput:
+      description: A ReleaseOutput is a part of the output of a Release.
+      type: object
+      required: [text, offset, deploy]
+      properties:
+        text:
+          description: whole lines.
+          type: string
+        offset:
+          description: where the next part begins, in bytes.
+          type: integer
+          format: int64
+        deploy:
+          description: once the deploy has ended, there is no next part.
+          $ref: '#/components/schemas/Release'
     ReleasePlan:
       description: A ReleasePlan asks the leader to make the changes of releases that have begun.
       type: object
@@ -13318,11 +13384,11 @@ components:
           description: such as default.
           type: string
         name:
-          description: 'see `Deploy.name`; empty: the project''s.'
+          description: 'see `Release.name`; empty: the project''s.'
           type: string
         trigger:
           description: up or apply.
-          $ref: '#/components/schemas/DeployTrigger'
+          $ref: '#/components/schemas/ReleaseTrigger'
         key:
           description: '`key` is a random text. The user''s requests belong to the release if they have it in the header Lattice-Release.'
           type: string
@@ -13428,6 +13494,18 @@ components:
         remembered:
           description: '`remembered` moves to the project''s variables when the release succeeds. Omitted leaves them as they are.'
           $ref: '#/components/schemas/Remembered'
+    ReleaseState:
+      description: |-
+        ReleaseState is the state of a Release.
+
+        - `queued`: waiting for other deploys.
+        - `running`
+        - `succeeded`
+        - `failed`
+        - `cancelled`
+        - `interrupted`: the brain or the client that ran the deploy has stopped.
+      type: string
+      enum: [queued, running, succeeded, failed, cancelled, interrupted]
     ReleaseSummary:
       description: A ReleaseSummary identifies a release, and gives its result.
       type: object
@@ -13439,7 +13517,7 @@ components:
         number:
           description: 0 for a deploy that isn't a release.
           type: integer
-        state: {$ref: '#/components/schemas/DeployState'}
+        state: {$ref: '#/components/schemas/ReleaseState'}
         user:
           description: who started the deploy.
           type: string
@@ -13447,6 +13525,22 @@ components:
           description: When it was created.
           type: string
           format: date-time
+    ReleaseTrigger:
+      description: |-
+        A ReleaseTrigger says how a Deploy was started.
+
+        - `push`: git push or ltc deploy.
+        - `git`: a new commit on a branch that is followed.
+        - `api`: a DeployRequest, such as the dashboard sends.
+        - `up`: ltc compose up.
+        - `apply`: ltc apply.
+        - `rollback`: a ProjectRollback.
+        - `update`: an automatic update.
+        - `variables`: a VariablesChange.
+        - `fork`: the release that a fork has from its parent.
+        - `edit`: a change of a single app, as by ltc create, ltc update, the dashboard's form or cf.
+      type: string
+      enum: [push, git, api, up, apply, rollback, update, variables, fork, edit, ""]
     Remedy:
       description: 'A Remedy is a command that helps with an error. ltc prints it, and the dashboard offers the page or the dialog that does the same. It gives no rights: whoever follows it sends an ordinary request.'
       type: object
@@ -14493,10 +14587,10 @@ components:
           description: a port of `app`; if 0, the brain fills in the primary port.
           type: integer
         template:
-          description: the ServiceTemplate of a managed service; set by the brain.
+          description: the ServiceTemplate of a managed database; set by the brain.
           type: string
         url_variable:
-          description: see App.URLVariables; set by the brain for a managed service.
+          description: see App.URLVariables; set by the brain for a managed database.
           type: string
         changed_at:
           description: When it was last changed.
@@ -14510,8 +14604,8 @@ components:
           description: why the ServiceSpec can't be read; normally empty.
           type: string
         server:
-          description: only for a managed service.
-          $ref: '#/components/schemas/ServiceServer'
+          description: only for a managed database.
+          $ref: '#/components/schemas/Database'
     ServiceBinding:
       description: A ServiceBinding gives an app the credentials of a service.
       type: object
@@ -14543,61 +14637,6 @@ components:
         down:
           description: 'no container is going to start: the service is stopped, or all containers have ended.'
           type: boolean
-    ServiceProgress:
-      description: ServiceProgress is a line in the response to an upgrade or a rollback. Exactly one field is set.
-      type: object
-      properties:
-        step:
-          description: what is happening now, for people.
-          type: string
-        result:
-          description: only in the last line.
-          $ref: '#/components/schemas/ServiceServer'
-    ServiceRequest:
-      description: A ServiceRequest creates a managed service.
-      type: object
-      properties:
-        template:
-          description: the name of an ServiceTemplate.
-          type: string
-        image:
-          description: an image that works like the template's, or only a tag such as 17.
-          type: string
-        display_name:
-          description: as in ServiceSpec.
-          type: string
-        tags:
-          description: in addition to the template's.
-          type: array
-          items: {type: string}
-        memory_mb:
-          description: 'MiB; 0: no limit, unless the project has a quota.'
-          type: integer
-    ServiceServer:
-      description: A ServiceServer describes the app behind a managed service.
-      type: object
-      required: [volume, image, state]
-      properties:
-        volume:
-          description: '`Volume.source` in the service''s app.'
-          type: string
-        image:
-          description: as in Spec.
-          type: string
-        major:
-          description: the engine's major version, such as 18 or 11.8; empty if it's unknown.
-          type: string
-        state:
-          description: ready, starting, unready, upgrading, stopped or failing.
-          type: string
-        kept:
-          description: what upgrades and rollbacks have replaced, the latest first.
-          type: array
-          items: {$ref: '#/components/schemas/ServiceVersion'}
-        awaited:
-          description: the sorted names of the bound apps that don't exist now.
-          type: array
-          items: {type: string}
     ServiceSpec:
       description: A ServiceSpec is the part of a Service that users set. The spec is stored and sent to cells as a secret.
       type: object
@@ -14620,49 +14659,10 @@ components:
           description: a port of `app`; if 0, the brain fills in the primary port.
           type: integer
         template:
-          description: the ServiceTemplate of a managed service; set by the brain.
+          description: the ServiceTemplate of a managed database; set by the brain.
           type: string
         url_variable:
-          description: see App.URLVariables; set by the brain for a managed service.
-          type: string
-    ServiceTemplate:
-      description: 'A ServiceTemplate describes a kind of database that Lattice can create. The result is a managed service: a Service, and an ordinary app with the same name and a volume.'
-      type: object
-      required: [name, description, image, tags]
-      properties:
-        name:
-          description: such as postgres.
-          type: string
-        description:
-          description: one line.
-          type: string
-        image:
-          description: the default, with a pinned major version.
-          type: string
-        tags:
-          description: for `ServiceSpec.tags`.
-          type: [array, "null"]
-          items: {type: string}
-    ServiceUpgrade:
-      description: A ServiceUpgrade copies the data of a managed service to another version.
-      type: object
-      properties:
-        image:
-          description: an image, or only a tag such as 18.
-          type: string
-    ServiceVersion:
-      description: A ServiceVersion is a volume of a managed service, with the image that can read it.
-      type: object
-      required: [volume, image]
-      properties:
-        volume:
-          description: '`Volume.source` in the service''s app.'
-          type: string
-        image:
-          description: as in Spec.
-          type: string
-        major:
-          description: the engine's major version, such as 18 or 11.8; empty if it's unknown.
+          description: see App.URLVariables; set by the brain for a managed database.
           type: string
     SessionAccepted:
       description: SessionAccepted announces a connection, which must be accepted soon with a `accept` session.
@@ -15063,7 +15063,7 @@ components:
           type: string
         trigger:
           description: how the source came to the brain.
-          $ref: '#/components/schemas/DeployTrigger'
+          $ref: '#/components/schemas/ReleaseTrigger'
         repository:
           description: see Deploy.
           type: string
@@ -15453,7 +15453,7 @@ components:
           $ref: '#/components/schemas/DeployPlan'
         deploy:
           description: goes on in the background; zero in a dry run.
-          $ref: '#/components/schemas/Deploy'
+          $ref: '#/components/schemas/Release'
     TemplateDetails:
       description: TemplateDetails are what a Template becomes in a project. They contain no generated values.
       type: object

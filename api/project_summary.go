@@ -16,11 +16,11 @@ type ProjectSummary struct {
 
 // A ReleaseSummary identifies a release, and gives its result.
 type ReleaseSummary struct {
-	ID        string          `json:"id"`
-	Number    int             `json:"number,omitempty"` // 0 for a deploy that isn't a release
-	State     app.DeployState `json:"state"`
-	User      string          `json:"user"` // who started the deploy
-	CreatedAt time.Time       `json:"created_at"`
+	ID        string           `json:"id"`
+	Number    int              `json:"number,omitempty"` // 0 for a deploy that isn't a release
+	State     app.ReleaseState `json:"state"`
+	User      string           `json:"user"` // who started the deploy
+	CreatedAt time.Time        `json:"created_at"`
 }
 
 // Protection describes the least protected of a project's volumes and mounted directories.

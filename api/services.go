@@ -2,8 +2,8 @@ package api
 
 import "lattice/app"
 
-// A ServiceRequest creates a managed service.
-type ServiceRequest struct {
+// A DatabaseRequest creates a managed database.
+type DatabaseRequest struct {
 	Template    string   `json:"template"`               // the name of an app.ServiceTemplate
 	Image       string   `json:"image,omitempty"`        // an image that works like the template's, or only a tag such as 17
 	DisplayName string   `json:"display_name,omitempty"` // as in app.ServiceSpec
@@ -11,15 +11,15 @@ type ServiceRequest struct {
 	MemoryMB    int      `json:"memory_mb,omitempty"`    // MiB; 0: no limit, unless the project has a quota
 }
 
-// A ServiceUpgrade copies the data of a managed service to another version.
-type ServiceUpgrade struct {
+// A DatabaseUpgrade copies the data of a managed database to another version.
+type DatabaseUpgrade struct {
 	Image string `json:"image"` // an image, or only a tag such as 18
 }
 
-// ServiceProgress is a line in the response to an upgrade or a rollback. Exactly one field is set.
-type ServiceProgress struct {
-	Step   string             `json:"step,omitempty"`   // what is happening now, for people
-	Result *app.ServiceServer `json:"result,omitempty"` // only in the last line
+// DatabaseProgress is a line in the response to an upgrade or a rollback. Exactly one field is set.
+type DatabaseProgress struct {
+	Step   string        `json:"step,omitempty"`   // what is happening now, for people
+	Result *app.Database `json:"result,omitempty"` // only in the last line
 }
 
 // A DatabaseImport has the query parameters of ImportDatabase.
@@ -43,5 +43,5 @@ type BindingRequest struct {
 type BindingResult struct {
 	Deferred bool   `json:"deferred,omitempty"` // the app doesn't exist, so the change applies when it's created
 	Changed  bool   `json:"changed,omitempty"`  // a rollout of the app has begun
-	Variable string `json:"variable,omitempty"` // the variable with a managed service's URL
+	Variable string `json:"variable,omitempty"` // the variable with a managed database's URL
 }

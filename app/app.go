@@ -259,7 +259,7 @@ type AppStatus struct {
 	Rollout    *Rollout  `json:"rollout,omitempty"` // the latest rollout, if any
 	CreatedAt  time.Time `json:"created_at"`
 
-	// ServiceTemplate names the template of the managed service that the app provides. It's empty for other apps.
+	// ServiceTemplate names the template of the managed database that the app provides. It's empty for other apps.
 	ServiceTemplate string `json:"service_template,omitempty"`
 
 	Orders Orders `json:"orders,omitzero"` // the latest orders for the containers of a Compose service

@@ -59,5 +59,5 @@ type TemplateRequest struct {
 type TemplateDeploy struct {
 	Template TemplateDetails `json:"template"`        // with the files that are deployed
 	Plan     DeployPlan      `json:"plan"`            // never has an error, since the request would have failed
-	Deploy   Deploy          `json:"deploy,omitzero"` // goes on in the background; zero in a dry run
+	Deploy   Release         `json:"deploy,omitzero"` // goes on in the background; zero in a dry run
 }

@@ -8,13 +8,14 @@ import (
 	"time"
 )
 
-// A Deploy is a release of a project, without its secrets: a change of its apps that succeeds or fails as a whole.
-type Deploy struct {
-	ID      string        `json:"id"`      // unique in the cluster
-	Project string        `json:"project"` // the only project that the deploy can change
-	Name    string        `json:"name"`    // of the set of apps, and of the app if the source is a Dockerfile or for buildpacks
-	Trigger DeployTrigger `json:"trigger"` // how the deploy was started
-	User    string        `json:"user"`    // the user whose rights the deploy has
+// A Release is a change of a project's apps that succeeds or fails as a whole. A deploy makes one, and so do a rollback and an edit.
+// It has no secrets.
+type Release struct {
+	ID      string         `json:"id"`      // unique in the cluster
+	Project string         `json:"project"` // the only project that the deploy can change
+	Name    string         `json:"name"`    // of the set of apps, and of the app if the source is a Dockerfile or for buildpacks
+	Trigger ReleaseTrigger `json:"trigger"` // how the deploy was started
+	User    string         `json:"user"`    // the user whose rights the deploy has
 
 	Number int    `json:"number,omitempty"`  // counts the releases of the project from 1; 0 for a deploy that isn't a release
 	UserID string `json:"user_id,omitempty"` // empty before users had IDs
@@ -26,11 +27,11 @@ type Deploy struct {
 	Commit     string `json:"commit,omitempty"`     // the full hash
 	Subject    string `json:"subject,omitempty"`    // the first line of the commit's message
 
-	State     DeployState `json:"state"`
-	Error     string      `json:"error,omitempty"`     // why the deploy didn't succeed, with advice; may have several lines
-	Temporary bool        `json:"temporary,omitempty"` // the failure may not be the fault of the files, so another attempt makes sense
-	Apps      []string    `json:"apps,omitempty"`      // the apps that the deploy created, changed or removed, or tried to
-	URLs      []string    `json:"urls,omitempty"`      // the URLs of the apps, after a successful deploy
+	State     ReleaseState `json:"state"`
+	Error     string       `json:"error,omitempty"`     // why the deploy didn't succeed, with advice; may have several lines
+	Temporary bool         `json:"temporary,omitempty"` // the failure may not be the fault of the files, so another attempt makes sense
+	Apps      []string     `json:"apps,omitempty"`      // the apps that the deploy created, changed or removed, or tried to
+	URLs      []string     `json:"urls,omitempty"`      // the URLs of the apps, after a successful deploy
 
 	Unattended bool     `json:"unattended,omitempty"`  // it has failed after its command had returned
 	RollbackTo int      `json:"rollback_to,omitempty"` // of a rollback: the number of the release that it restores
@@ -43,44 +44,44 @@ type Deploy struct {
 	EndedAt   time.Time `json:"ended_at,omitzero"` // zero while the deploy is queued or running
 }
 
-// A DeployTrigger says how a Deploy was started.
-type DeployTrigger string
+// A ReleaseTrigger says how a Release was started.
+type ReleaseTrigger string
 
 // Triggers of deploys.
 const (
-	TriggerPush DeployTrigger = "push" // git push or ltc deploy
-	TriggerGit  DeployTrigger = "git"  // a new commit on a branch that is followed
-	TriggerAPI  DeployTrigger = "api"  // a DeployRequest, such as the dashboard sends
+	TriggerPush ReleaseTrigger = "push" // git push or ltc deploy
+	TriggerGit  ReleaseTrigger = "git"  // a new commit on a branch that is followed
+	TriggerAPI  ReleaseTrigger = "api"  // a DeployRequest, such as the dashboard sends
 
-	TriggerUp       DeployTrigger = "up"       // ltc compose up
-	TriggerApply    DeployTrigger = "apply"    // ltc apply
-	TriggerRollback DeployTrigger = "rollback" // a ProjectRollback
-	TriggerUpdate   DeployTrigger = "update"   // an automatic update
+	TriggerUp       ReleaseTrigger = "up"       // ltc compose up
+	TriggerApply    ReleaseTrigger = "apply"    // ltc apply
+	TriggerRollback ReleaseTrigger = "rollback" // a ProjectRollback
+	TriggerUpdate   ReleaseTrigger = "update"   // an automatic update
 
-	TriggerVariables DeployTrigger = "variables" // a VariablesChange
-	TriggerFork      DeployTrigger = "fork"      // the release that a fork has from its parent
-	TriggerEdit      DeployTrigger = "edit"      // a change of a single app, as by ltc create, ltc update, the dashboard's form or cf
+	TriggerVariables ReleaseTrigger = "variables" // a VariablesChange
+	TriggerFork      ReleaseTrigger = "fork"      // the release that a fork has from its parent
+	TriggerEdit      ReleaseTrigger = "edit"      // a change of a single app, as by ltc create, ltc update, the dashboard's form or cf
 )
 
-// DeployState is the state of a Deploy.
-type DeployState string
+// ReleaseState is the state of a Release.
+type ReleaseState string
 
 // States of deploys.
 const (
-	DeployQueued      DeployState = "queued" // waiting for other deploys
-	DeployRunning     DeployState = "running"
-	DeploySucceeded   DeployState = "succeeded"
-	DeployFailed      DeployState = "failed"
-	DeployCancelled   DeployState = "cancelled"
-	DeployInterrupted DeployState = "interrupted" // the brain or the client that ran the deploy has stopped
+	ReleaseQueued      ReleaseState = "queued" // waiting for other deploys
+	ReleaseRunning     ReleaseState = "running"
+	ReleaseSucceeded   ReleaseState = "succeeded"
+	ReleaseFailed      ReleaseState = "failed"
+	ReleaseCancelled   ReleaseState = "cancelled"
+	ReleaseInterrupted ReleaseState = "interrupted" // the brain or the client that ran the deploy has stopped
 )
 
 // Ended reports whether d is over, successfully or not.
-func (d Deploy) Ended() bool { return d.State != DeployQueued && d.State != DeployRunning }
+func (d Release) Ended() bool { return d.State != ReleaseQueued && d.State != ReleaseRunning }
 
 // Actor returns the name that events use for whoever chose the content of d. For a followed branch, that is anyone who
 // can commit to the branch.
-func (d Deploy) Actor() string {
+func (d Release) Actor() string {
 	if d.Trigger == TriggerGit {
 		return ActorRepository.Named(d.Project)
 	}
@@ -93,20 +94,20 @@ func ShortCommit(hash string) string { return hash[:min(len(hash), 7)] }
 // A DeployRequest deploys files that are part of the request, and never removes apps.
 type DeployRequest struct {
 	Project   string            `json:"project"`                            // such as default
-	Name      string            `json:"name,omitempty"`                     // see Deploy.Name; empty: the project's
+	Name      string            `json:"name,omitempty"`                     // see Release.Name; empty: the project's
 	Files     map[string]string `json:"files" secret:"value"`               // contents by relative path, such as compose.yaml
 	Variables map[string]string `json:"variables,omitempty" secret:"value"` // become the project's if the deploy succeeds
 	Reset     bool              `json:"reset,omitempty"`                    // undo the settings that were made by hand
 }
 
-// A DeployOutput is a part of the output of a Deploy.
-type DeployOutput struct {
-	Text   string `json:"text"`   // whole lines
-	Offset int64  `json:"offset"` // where the next part begins, in bytes
-	Deploy Deploy `json:"deploy"` // once the deploy has ended, there is no next part
+// A ReleaseOutput is a part of the output of a Release.
+type ReleaseOutput struct {
+	Text   string  `json:"text"`   // whole lines
+	Offset int64   `json:"offset"` // where the next part begins, in bytes
+	Deploy Release `json:"deploy"` // once the deploy has ended, there is no next part
 }
 
-// A DeployPlan describes the changes that a Deploy would make.
+// A DeployPlan describes the changes that a deploy would make.
 type DeployPlan struct {
 	Variables []DeployVariable `json:"variables,omitempty"` // the variables that the Compose files use, sorted by name
 	Steps     []DeployStep     `json:"steps,omitempty"`     // in order
@@ -124,7 +125,7 @@ type DeployVariable struct {
 	Set      bool   `json:"set,omitempty"`      // the request or the project has a value for the variable
 }
 
-// A DeployStep is the action that a Deploy would take for an app.
+// A DeployStep is the action that a deploy would take for an app.
 type DeployStep struct {
 	App     string   `json:"app"`
 	Action  string   `json:"action"`            // create, update, keep or remove
@@ -132,7 +133,7 @@ type DeployStep struct {
 	Changes []Change `json:"changes,omitempty"` // of an update
 }
 
-// hostPermissions returns the permissions that a Deploy, even an admin's, only gets through a grant to the repository.
+// hostPermissions returns the permissions that a Release, even an admin's, only gets through a grant to the repository.
 func hostPermissions() []Permission {
 	return []Permission{PermissionFolders, PermissionDevices, PermissionHostNetwork, PermissionPrivileged}
 }
@@ -167,7 +168,7 @@ func (p Project) validateRepositories() error {
 	return nil
 }
 
-// CheckRepository returns an ErrForbidden if a Deploy from a repository may not deploy the app a in p. Access that the
+// CheckRepository returns an ErrForbidden if a deploy from a repository may not deploy the app a in p. Access that the
 // app already has is checked too, because a commit chooses the code that gets this access. repository is empty for a
 // DeployRequest.
 func (p Project) CheckRepository(repository string, a App) error {

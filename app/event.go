@@ -74,7 +74,7 @@ const (
 	EventRolloutDone     = "rollout.done"
 	EventRolloutFailed   = "rollout.failed"
 
-	EventDeploySucceeded = "deploy.succeeded" // App is Deploy.Name in the deploy's project
+	EventDeploySucceeded = "deploy.succeeded" // App is Release.Name in the deploy's project
 	EventDeployFailed    = "deploy.failed"    // Message: which, and why
 
 	EventOperationSucceeded = "operation.succeeded" // App is the project's name in that project, such as shop.shop, if there is one

@@ -31,7 +31,7 @@ func TestReach(t *testing.T) {
 
 func TestWhoReachesMounts(t *testing.T) {
 	commit := ProjectPrincipal("shop")
-	commit.Deploy = &DeployRights{OfAdmin: true, Deploy: Deploy{Trigger: TriggerGit, Repository: "r"}}
+	commit.Deploy = &DeployRights{OfAdmin: true, Release: Release{Trigger: TriggerGit, Repository: "r"}}
 	closed := Project{Name: "shop"}
 	open := closed.WithPermissions([]Permission{PermissionFolders}, nil)
 

@@ -11,11 +11,11 @@ import (
 // An Operation is work that takes a while, such as a deploy, a backup or a restore. It goes on if its client leaves, and its result can
 // be looked up later.
 type Operation struct {
-	ID       string        `json:"id"`                 // unique in the cluster; for a release, its Deploy.ID
+	ID       string        `json:"id"`                 // unique in the cluster; for a release, its Release.ID
 	Kind     OperationKind `json:"kind"`               // what it does
 	Projects []string      `json:"projects,omitempty"` // that it acts on, sorted; empty: the whole cluster
 	Subject  string        `json:"subject"`            // what it acts on, such as "volume db.shop/data/0"
-	Release  int           `json:"release,omitempty"`  // the Deploy.Number, if it has made a release
+	Release  int           `json:"release,omitempty"`  // the Release.Number, if it has made a release
 
 	User    string `json:"user,omitempty"`     // who has started it; empty for Lattice itself
 	UserID  string `json:"user_id,omitempty"`  // see Principal.ID
@@ -25,7 +25,7 @@ type Operation struct {
 	Step     string         `json:"step,omitempty"`      // what it's doing or waiting for, until it has ended
 	WaitsFor string         `json:"waits_for,omitempty"` // the ID of another operation, while it's waiting
 
-	// Output and Error can quote data, so only the operation's user and admins get them. A release has its own; see DeployOutput.
+	// Output and Error can quote data, so only the operation's user and admins get them. A release has its own; see ReleaseOutput.
 	Output []string `json:"output,omitempty" secret:"value"` // the last lines
 	Error  string   `json:"error,omitempty" secret:"value"`  // why it didn't succeed, with advice; may have several lines
 
@@ -137,7 +137,7 @@ func (o Operation) CheckCancel(who Principal) error {
 }
 
 // Operation returns the operation that makes the release d.
-func (d Deploy) Operation() Operation {
+func (d Release) Operation() Operation {
 	o := Operation{
 		ID:        d.ID,
 		Kind:      OperationDeploy,
@@ -160,7 +160,7 @@ func (d Deploy) Operation() Operation {
 		o.Kind = OperationEdit
 		o.Subject = JoinName(d.Name, d.Project)
 	}
-	if d.State == DeployQueued {
+	if d.State == ReleaseQueued {
 		o.State = OperationWaiting
 	}
 	return o

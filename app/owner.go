@@ -35,7 +35,7 @@ func (o Owner) Principal(user Account, since time.Time) Principal {
 	}
 
 	// The record doesn't store the deploy's trigger, so assume the trigger with the fewest rights.
-	who, err := user.ForDeploy(Deploy{Project: o.Project, User: o.Name})
+	who, err := user.ForDeploy(Release{Project: o.Project, User: o.Name})
 	if err != nil {
 		return Principal{}
 	}

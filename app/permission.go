@@ -52,7 +52,7 @@ type Project struct {
 	Allowed []Permission `json:"allowed,omitempty"` // the permissions of editors, sorted
 	Egress  *Egress      `json:"egress,omitempty"`  // nil: apps may connect to everything outside
 
-	// Repositories holds the sorted permissions of deploys from each repository, keyed by Deploy.Repository. See
+	// Repositories holds the sorted permissions of deploys from each repository, keyed by Release.Repository. See
 	// Project.For.
 	Repositories map[string][]Permission `json:"repositories,omitempty"`
 

@@ -14,13 +14,13 @@ type Preview struct {
 	Fork    string `json:"fork,omitempty"` // the fork's project; empty while there is none
 
 	// Trigger is git or push while the brain deploys the commits of the branch. Other previews expire.
-	Trigger DeployTrigger `json:"trigger,omitempty"`
+	Trigger ReleaseTrigger `json:"trigger,omitempty"`
 
 	State   PreviewState `json:"state"`
 	Problem string       `json:"problem,omitempty"` // why it has failed or was skipped, with advice and without secrets
 	Commit  string       `json:"commit,omitempty"`  // the last one that was tried
 	Deploy  string       `json:"deploy,omitempty"`  // the ID of the fork's newest release
-	Set     string       `json:"set,omitempty"`     // the Deploy.Name for its deploys; only in the response to a PreviewRequest
+	Set     string       `json:"set,omitempty"`     // the Release.Name for its deploys; only in the response to a PreviewRequest
 
 	URLs      []string  `json:"urls"`                // of all its apps
 	ExpiresAt time.Time `json:"expires_at,omitzero"` // see Fork

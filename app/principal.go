@@ -51,7 +51,7 @@ type Principal struct {
 
 // DeployRights describe a Principal that is a deploy. The zero value adds nothing to the rights of an editor.
 type DeployRights struct {
-	Deploy
+	Release
 
 	OfAdmin      bool // the deploy's user is an admin, see Project.For
 	CommonHosts  bool // the deploy may take host names that belong to no project
@@ -78,14 +78,14 @@ func ProjectPrincipal(project string) Principal {
 // ForDeploy returns the principal that carries out d on behalf of who: an editor of d's project alone. A commit on a
 // followed branch gets neither the user's permissions nor the user's host names, because the user hasn't chosen the
 // commit. The error is ErrForbidden if who can't deploy to that project.
-func (who Principal) ForDeploy(d Deploy) (Principal, error) {
+func (who Principal) ForDeploy(d Release) (Principal, error) {
 	if err := who.CheckEdit(d.Project); err != nil {
 		return Principal{}, err
 	}
 
 	chosenByUser := d.Trigger == TriggerAPI || d.Trigger == TriggerPush || d.Trigger.IsLocal()
 	who.Deploy = &DeployRights{
-		Deploy:       d,
+		Release:      d,
 		OfAdmin:      who.IsAdmin(),
 		CommonHosts:  chosenByUser && who.HasAllProjects(),
 		CommonImages: who.HasAllProjects(),
@@ -97,7 +97,7 @@ func (who Principal) ForDeploy(d Deploy) (Principal, error) {
 
 // ForStoredSource is ForDeploy for the source of an earlier release. The result has the rights of the way by which the
 // source came, as far as both who and author have them. author is the zero value if that user has left.
-func (who Principal) ForStoredSource(d Deploy, source SourceAuthor, author Principal) (Principal, error) {
+func (who Principal) ForStoredSource(d Release, source SourceAuthor, author Principal) (Principal, error) {
 	if err := who.CheckEdit(d.Project); err != nil {
 		return Principal{}, err
 	}

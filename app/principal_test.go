@@ -37,7 +37,7 @@ func TestPermissionsOfDeploys(t *testing.T) {
 	admin, editor := app.AdminToken(), app.ProjectPrincipal("shop")
 	for _, tt := range []struct {
 		user       app.Principal
-		trigger    app.DeployTrigger
+		trigger    app.ReleaseTrigger
 		repository string
 		want       []app.Permission
 	}{
@@ -49,7 +49,7 @@ func TestPermissionsOfDeploys(t *testing.T) {
 		{editor, app.TriggerPush, "other", nil},
 		{editor, app.TriggerAPI, "", nil},
 	} {
-		who, err := tt.user.ForDeploy(app.Deploy{Project: "shop", Trigger: tt.trigger, Repository: tt.repository})
+		who, err := tt.user.ForDeploy(app.Release{Project: "shop", Trigger: tt.trigger, Repository: tt.repository})
 		if err != nil || who.IsAdmin() || who.HasProject("bank") {
 			t.Fatalf("%+v: got %+v, %v", tt, who, err)
 		}

@@ -17,9 +17,9 @@ const ReleaseLease = 30 * time.Second
 
 // A ReleaseRequest tells the brain what the deploy engine is about to change in one project.
 type ReleaseRequest struct {
-	Project string        `json:"project"`        // such as default
-	Name    string        `json:"name,omitempty"` // see Deploy.Name; empty: the project's
-	Trigger DeployTrigger `json:"trigger"`        // up or apply
+	Project string         `json:"project"`        // such as default
+	Name    string         `json:"name,omitempty"` // see Release.Name; empty: the project's
+	Trigger ReleaseTrigger `json:"trigger"`        // up or apply
 
 	// Key is a random text. The user's requests belong to the release if they have it in the header Lattice-Release.
 	Key string `json:"key"`
@@ -87,26 +87,26 @@ type ReleaseProgress string
 
 // What a client can report. All but the first end the client's part.
 const (
-	ReleaseWorking   ReleaseProgress = "working"   // renews the ReleaseLease
-	ReleaseSucceeded ReleaseProgress = "succeeded" // all apps run
-	ReleaseFailed    ReleaseProgress = "failed"    // the brain undoes the changes
-	ReleaseSent      ReleaseProgress = "sent"      // all changes were sent, and their rollouts decide
-	ReleaseAbandoned ReleaseProgress = "abandoned" // like sent if no change is missing, and otherwise like failed
-	ReleaseStopped   ReleaseProgress = "stopped"   // like abandoned, but the client stops the services, so a partial release stays
+	ReportedWorking   ReleaseProgress = "working"   // renews the ReleaseLease
+	ReportedSucceeded ReleaseProgress = "succeeded" // all apps run
+	ReportedFailed    ReleaseProgress = "failed"    // the brain undoes the changes
+	ReportedSent      ReleaseProgress = "sent"      // all changes were sent, and their rollouts decide
+	ReportedAbandoned ReleaseProgress = "abandoned" // like sent if no change is missing, and otherwise like failed
+	ReportedStopped   ReleaseProgress = "stopped"   // like abandoned, but the client stops the services, so a partial release stays
 )
 
 // A ProjectRollback asks for a new release with the apps of an earlier release.
 type ProjectRollback struct {
 	Project     string `json:"project"`                // such as default
-	Release     int    `json:"release,omitempty"`      // a Deploy.Number; 0: the release before the last change
+	Release     int    `json:"release,omitempty"`      // a Release.Number; 0: the release before the last change
 	RestoreData bool   `json:"restore_data,omitempty"` // also roll the volumes back to their snapshots
 }
 
 // IsLocal reports whether a client plans such a deploy from its own files, rather than the brain.
-func (t DeployTrigger) IsLocal() bool { return t == TriggerUp || t == TriggerApply }
+func (t ReleaseTrigger) IsLocal() bool { return t == TriggerUp || t == TriggerApply }
 
 // BringsSource reports whether such a deploy has its own source, rather than an earlier release's.
-func (t DeployTrigger) BringsSource() bool {
+func (t ReleaseTrigger) BringsSource() bool {
 	return t.IsLocal() || t == TriggerPush || t == TriggerGit || t == TriggerAPI
 }
 

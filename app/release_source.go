@@ -36,12 +36,12 @@ type ReleaseSource struct {
 
 // A SourceAuthor says who chose the content of a ReleaseSource. Deploying the source again gives it no more rights than they have.
 type SourceAuthor struct {
-	User    string        `json:"user"`              // see Deploy
-	UserID  string        `json:"user_id,omitempty"` // see Deploy
-	Trigger DeployTrigger `json:"trigger"`           // how the source came to the brain
+	User    string         `json:"user"`              // see Release
+	UserID  string         `json:"user_id,omitempty"` // see Release
+	Trigger ReleaseTrigger `json:"trigger"`           // how the source came to the brain
 
-	Repository string `json:"repository,omitempty"` // see Deploy
-	Commit     string `json:"commit,omitempty"`     // see Deploy
+	Repository string `json:"repository,omitempty"` // see Release
+	Commit     string `json:"commit,omitempty"`     // see Release
 }
 
 // A SourcePart is an app file, or the Compose files that are merged into one project.

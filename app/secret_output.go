@@ -26,9 +26,9 @@ func (who Principal) ReadsLog(name string, isOrdinary func(name string) bool) bo
 	return who.ReadsSecrets() || !strings.HasPrefix(name, buildPrefix) || isOrdinary(name)
 }
 
-// WithholdOutput removes from the Deploy the text that only editors may read. Package redact calls it on a shallow copy.
-func (d *Deploy) WithholdOutput() {
-	if d.State == DeployFailed {
+// WithholdOutput removes from the Release the text that only editors may read. Package redact calls it on a shallow copy.
+func (d *Release) WithholdOutput() {
+	if d.State == ReleaseFailed {
 		d.Error = WithheldReason
 	}
 }

@@ -27,7 +27,7 @@ type Service struct {
 	UsedBy    []string  `json:"used_by"`           // apps, tasks and schedules
 	Problem   string    `json:"problem,omitempty"` // why the ServiceSpec can't be read; normally empty
 
-	Server *ServiceServer `json:"server,omitempty"` // only for a managed service
+	Server *Database `json:"server,omitempty"` // only for a managed database
 }
 
 // A ServiceSpec is the part of a Service that users set. The spec is stored and sent to cells as a secret, see
@@ -41,8 +41,8 @@ type ServiceSpec struct {
 	App  string `json:"app,omitempty"`  // the app in the same project that provides the service, if any, without .PROJECT
 	Port int    `json:"port,omitempty"` // a port of App; if 0, the brain fills in the primary port
 
-	Template    string `json:"template,omitempty"`     // the ServiceTemplate of a managed service; set by the brain
-	URLVariable string `json:"url_variable,omitempty"` // see App.URLVariables; set by the brain for a managed service
+	Template    string `json:"template,omitempty"`     // the ServiceTemplate of a managed database; set by the brain
+	URLVariable string `json:"url_variable,omitempty"` // see App.URLVariables; set by the brain for a managed database
 }
 
 // A ServiceBinding gives an app the credentials of a service.
@@ -216,7 +216,7 @@ func (a *App) VCAPServices(get func(name string) (ServiceSpec, error)) (string, 
 	return string(data), err
 }
 
-// URLVariables returns the variables in which a finds the URLs of its managed services, by ServiceBinding.Service.
+// URLVariables returns the variables in which a finds the URLs of its managed databases, by ServiceBinding.Service.
 // get is as for VCAPServices.
 func (a *App) URLVariables(get func(name string) (ServiceSpec, error)) (map[string]string, error) {
 	all := map[string]string{}

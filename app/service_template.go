@@ -5,35 +5,37 @@ import "slices"
 // ServicePlan is the name of the only plan that each template has in Cloud Foundry's marketplace.
 const ServicePlan = "standard"
 
-// A ServiceTemplate describes a kind of database that Lattice can create. The result is a managed service: a Service,
+// A DatabaseTemplate describes a kind of database that Lattice can create. The result is a managed database: a Service,
 // and an ordinary app with the same name and a volume.
-type ServiceTemplate struct {
+type DatabaseTemplate struct {
 	Name        string   `json:"name"`        // such as postgres
 	Description string   `json:"description"` // one line
 	Image       string   `json:"image"`       // the default, with a pinned major version
 	Tags        []string `json:"tags"`        // for ServiceSpec.Tags
 }
 
-// A ServiceVersion is a volume of a managed service, with the image that can read it.
-type ServiceVersion struct {
+// A DatabaseVersion is a volume of a managed database, with the image that can read it.
+type DatabaseVersion struct {
 	Volume string `json:"volume"`          // Volume.Source in the service's app
 	Image  string `json:"image"`           // as in Spec
 	Major  string `json:"major,omitempty"` // the engine's major version, such as 18 or 11.8; empty if it's unknown
 }
 
 // Key returns the volume of v in the service with a unique name.
-func (v ServiceVersion) Key(service string) VolumeKey { return VolumeKey{App: service, Name: v.Volume} }
+func (v DatabaseVersion) Key(service string) VolumeKey {
+	return VolumeKey{App: service, Name: v.Volume}
+}
 
-// A ServiceServer describes the app behind a managed service.
-type ServiceServer struct {
-	ServiceVersion
-	State string           `json:"state"`          // ready, starting, unready, upgrading, stopped or failing
-	Kept  []ServiceVersion `json:"kept,omitempty"` // what upgrades and rollbacks have replaced, the latest first
+// A Database describes the app behind a managed database.
+type Database struct {
+	DatabaseVersion
+	State string            `json:"state"`          // ready, starting, unready, upgrading, stopped or failing
+	Kept  []DatabaseVersion `json:"kept,omitempty"` // what upgrades and rollbacks have replaced, the latest first
 
 	Awaited []string `json:"awaited,omitempty"` // the sorted names of the bound apps that don't exist now
 }
 
-// ServerState returns ServiceServer.State for the app of a managed service that isn't being upgraded.
+// ServerState returns Database.State for the app of a managed database that isn't being upgraded.
 func (s Status) ServerState() string {
 	switch {
 	case s.App.DesiredInstances() == 0:
@@ -48,26 +50,26 @@ func (s Status) ServerState() string {
 	return "failing"
 }
 
-// IsService reports whether a is the app of a managed service.
-func (a App) IsService() bool { return a.ServiceTemplate != "" }
+// IsDatabase reports whether a is the app of a managed database.
+func (a App) IsDatabase() bool { return a.ServiceTemplate != "" }
 
-// UpgradeDir is where a managed service mounts the volume that carries its dump from the old version to the new one.
+// UpgradeDir is where a managed database mounts the volume that carries its dump from the old version to the new one.
 const UpgradeDir = "/lattice-upgrade"
 
-// IsUpgrading reports whether s is a step in the upgrade of a managed service, and so accepts no clients.
+// IsUpgrading reports whether s is a step in the upgrade of a managed database, and so accepts no clients.
 func (s Spec) IsUpgrading() bool {
 	return slices.ContainsFunc(s.Volumes, func(v Volume) bool { return v.Path == UpgradeDir })
 }
 
-// ServiceNameTaken returns the ErrInvalid for an app that would replace a managed service.
+// ServiceNameTaken returns the ErrInvalid for an app that would replace a managed database.
 func ServiceNameTaken(name string) error {
 	return Invalid("%s is a database that Lattice manages, so an app can't replace it: give the app another name", name)
 }
 
-// CheckService returns an ErrInvalid if a is the app of a managed service, and has settings that would endanger its data.
-func (a App) CheckService() error {
+// CheckDatabase returns an ErrInvalid if a is the app of a managed database, and has settings that would endanger its data.
+func (a App) CheckDatabase() error {
 	switch {
-	case !a.IsService():
+	case !a.IsDatabase():
 		return nil
 	case a.Compose || a.ApplySet != "" || a.ProcessOf != "": // it could be removed along with other apps
 		return ServiceNameTaken(a.Name)

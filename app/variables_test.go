@@ -13,7 +13,7 @@ func TestRightsOfAStoredSource(t *testing.T) {
 	privileged := App{Name: "web.shop", Spec: Spec{Privileged: true}}
 	for _, tt := range []struct {
 		who, author Principal
-		way         DeployTrigger
+		way         ReleaseTrigger
 		allowed     string
 	}{
 		{admin, admin, TriggerUp, "[directories passthrough ports]"},
@@ -24,7 +24,7 @@ func TestRightsOfAStoredSource(t *testing.T) {
 		{admin, admin, TriggerGit, "[]"},
 	} {
 		p := Project{Name: "shop"}
-		who, err := tt.who.ForStoredSource(Deploy{Project: "shop", Trigger: TriggerVariables}, SourceAuthor{Trigger: tt.way}, tt.author)
+		who, err := tt.who.ForStoredSource(Release{Project: "shop", Trigger: TriggerVariables}, SourceAuthor{Trigger: tt.way}, tt.author)
 		allowed := fmt.Sprint(p.For(who).Allowed)
 		keepsAccess := p.CheckDeploy(who.DeployRights(), privileged) == nil
 		if err != nil || who.HasProject("other") || allowed != tt.allowed || keepsAccess != tt.way.IsLocal() {

@@ -115,7 +115,7 @@ func (e *Env) ReadState(ctx context.Context) (s State, err error) {
 func (e *Env) Rehearses(project string, state State) bool {
 	p := state.Project(project)
 	isDeployed := slices.ContainsFunc(state.Apps, func(s app.Status) bool {
-		return app.ProjectOf(s.App.Name) == project && s.App.Image != "" && !s.App.IsService()
+		return app.ProjectOf(s.App.Name) == project && s.App.Image != "" && !s.App.IsDatabase()
 	})
 	return *cmp.Or(e.Rehearse, &p.Forks.Rehearse) && p.Fork == nil && isDeployed
 }

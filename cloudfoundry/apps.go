@@ -97,7 +97,7 @@ func (c *call) allApps() ([]cfApp, error) {
 	var all []cfApp
 	ofProcesses := map[string]*app.Status{}
 	for _, st := range statuses {
-		if st.App.IsService() {
+		if st.App.IsDatabase() {
 			continue
 		}
 		if known[st.App.Name].Parent != "" {

@@ -78,11 +78,11 @@ func (c *call) createManaged(in serviceRequest, project string, services []cfSer
 
 	c.release()
 	var created app.Service
-	r := api.ServiceRequest{Template: t.Name, Image: parameters.Image, MemoryMB: parameters.MemoryMB, DisplayName: in.Name, Tags: in.Tags}
+	r := api.DatabaseRequest{Template: t.Name, Image: parameters.Image, MemoryMB: parameters.MemoryMB, DisplayName: in.Name, Tags: in.Tags}
 	for range len(volumes) + 1 { // a name may still have the data of a service that was renamed before its deletion
 		name := app.JoinName(freeName(in.Name, func(name string) bool { return taken[app.JoinName(name, project)] }), project)
 		taken[name] = true
-		created, err = c.lattice.CreateService(c.r.Context(), name, r)
+		created, err = c.lattice.CreateDatabase(c.r.Context(), name, r)
 		hasData := slices.ContainsFunc(volumes, func(v app.VolumeStatus) bool { return v.App == name })
 		if !errors.Is(err, app.ErrExists) || !hasData {
 			break

@@ -44,7 +44,7 @@ func (c *call) brokerResource() common {
 	return c.newCommon("service_brokers", c.derive("broker"), brokerName, time.Time{}, time.Time{}, metadata{}, nil, nil)
 }
 
-func (c *call) offeringResource(t app.ServiceTemplate) offeringResource {
+func (c *call) offeringResource(t app.DatabaseTemplate) offeringResource {
 	guid := c.offeringGUID(t.Name)
 	return offeringResource{
 		common: c.newCommon("service_offerings", guid, t.Name, time.Time{}, time.Time{}, metadata{},
@@ -57,7 +57,7 @@ func (c *call) offeringResource(t app.ServiceTemplate) offeringResource {
 	}
 }
 
-func (c *call) planResource(t app.ServiceTemplate) planResource {
+func (c *call) planResource(t app.DatabaseTemplate) planResource {
 	guid := c.planGUID(t.Name)
 	offering := c.offeringGUID(t.Name)
 	return planResource{
@@ -73,7 +73,7 @@ func (c *call) planResource(t app.ServiceTemplate) planResource {
 }
 
 // offered returns the templates, unless the query asks for another broker's. All spaces have the same ones.
-func (c *call) offered() ([]app.ServiceTemplate, error) {
+func (c *call) offered() ([]app.DatabaseTemplate, error) {
 	c.asked["space_guids"] = true
 	c.asked["organization_guids"] = true
 
@@ -81,7 +81,7 @@ func (c *call) offered() ([]app.ServiceTemplate, error) {
 	if !isOurBroker || !c.matches("available", "true") {
 		return nil, nil
 	}
-	return c.lattice.ServiceTemplates(c.r.Context())
+	return c.lattice.DatabaseTemplates(c.r.Context())
 }
 
 func (c *call) listOfferings() (any, error) {
@@ -121,19 +121,19 @@ func (c *call) listPlans() (any, error) {
 }
 
 // offering returns the template of the offering with a GUID.
-func (c *call) offering(guid string) (app.ServiceTemplate, error) {
-	return c.findTemplate("Service offering", func(t app.ServiceTemplate) bool { return c.offeringGUID(t.Name) == guid })
+func (c *call) offering(guid string) (app.DatabaseTemplate, error) {
+	return c.findTemplate("Service offering", func(t app.DatabaseTemplate) bool { return c.offeringGUID(t.Name) == guid })
 }
 
 // plan returns the template of the plan with a GUID.
-func (c *call) plan(guid string) (app.ServiceTemplate, error) {
-	return c.findTemplate("Service plan", func(t app.ServiceTemplate) bool { return c.planGUID(t.Name) == guid })
+func (c *call) plan(guid string) (app.DatabaseTemplate, error) {
+	return c.findTemplate("Service plan", func(t app.DatabaseTemplate) bool { return c.planGUID(t.Name) == guid })
 }
 
-func (c *call) findTemplate(what string, wanted func(app.ServiceTemplate) bool) (app.ServiceTemplate, error) {
-	all, err := c.lattice.ServiceTemplates(c.r.Context())
+func (c *call) findTemplate(what string, wanted func(app.DatabaseTemplate) bool) (app.DatabaseTemplate, error) {
+	all, err := c.lattice.DatabaseTemplates(c.r.Context())
 	if err != nil {
-		return app.ServiceTemplate{}, err
+		return app.DatabaseTemplate{}, err
 	}
 	return first(all, what, wanted)
 }

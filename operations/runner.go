@@ -101,8 +101,8 @@ type Runner struct {
 
 // Releases has the records of the operations that make releases.
 type Releases interface {
-	History(project string) []app.Deploy // of all projects if project is empty
-	Deploy(id string) (app.Deploy, bool)
+	History(project string) []app.Release // of all projects if project is empty
+	Release(id string) (app.Release, bool)
 }
 
 // Open loads the records. An operation that an earlier leader has left gets its claims back if it has a checkpoint, and is marked as
@@ -373,7 +373,7 @@ func (r *Runner) Get(id string) (app.Operation, bool) {
 	r.mu.Unlock()
 
 	if releases != nil {
-		if d, isRelease := releases.Deploy(id); isRelease {
+		if d, isRelease := releases.Release(id); isRelease {
 			return withRelease(record, d), true
 		}
 	}
@@ -402,7 +402,7 @@ func (r *Runner) List() []app.Operation {
 }
 
 // withRelease returns the operation of a release. open is zero unless that operation is open.
-func withRelease(open app.Operation, d app.Deploy) app.Operation {
+func withRelease(open app.Operation, d app.Release) app.Operation {
 	o := d.Operation()
 	if open.ID == "" || d.Ended() {
 		return o

@@ -151,7 +151,7 @@ func TestWhoGetsABuiltImage(t *testing.T) {
 	anns := b.build(ann, t, "shop/web", "shop", "postgres:17")
 	admins := b.build(admin, t, "bank-web", "bank", "app")
 	deployOf := func(user string) context.Context {
-		who, _ := app.PrincipalFromContext(asUser(t, user)).ForDeploy(app.Deploy{Project: "shop", User: user, Trigger: app.TriggerPush})
+		who, _ := app.PrincipalFromContext(asUser(t, user)).ForDeploy(app.Release{Project: "shop", User: user, Trigger: app.TriggerPush})
 		return app.WithPrincipal(t.Context(), who)
 	}
 	for _, c := range []struct {
@@ -281,8 +281,8 @@ func TestWhoMayPush(t *testing.T) {
 func TestNamesOfACommitStayInItsProject(t *testing.T) {
 	b := newBrain(t, t.TempDir())
 	ann := asUser(t, "ann", "shop", "bank")
-	for _, trigger := range []app.DeployTrigger{app.TriggerGit, app.TriggerPush} {
-		commit, err := app.PrincipalFromContext(ann).ForDeploy(app.Deploy{Project: "shop", User: "ann", Trigger: trigger})
+	for _, trigger := range []app.ReleaseTrigger{app.TriggerGit, app.TriggerPush} {
+		commit, err := app.PrincipalFromContext(ann).ForDeploy(app.Release{Project: "shop", User: "ann", Trigger: trigger})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -313,7 +313,7 @@ func TestAdminDoesNotVouchForAnEditorsRegistry(t *testing.T) {
 
 func TestDeployFollowsWhatItMayPull(t *testing.T) {
 	b := newBrain(t, t.TempDir())
-	commit, err := app.AdminToken().ForDeploy(app.Deploy{Project: "shop", Trigger: app.TriggerGit})
+	commit, err := app.AdminToken().ForDeploy(app.Release{Project: "shop", Trigger: app.TriggerGit})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -350,7 +350,7 @@ func TestBuildsBelongToTheirProjects(t *testing.T) {
 		"staging": "bank-tools base shop-web shop/box shop/web",
 		"preview": "bank-tools base shop/box",
 	} {
-		commit, err := user.ForDeploy(app.Deploy{Project: project, Trigger: app.TriggerGit})
+		commit, err := user.ForDeploy(app.Release{Project: project, Trigger: app.TriggerGit})
 		var got []string
 		for _, repo := range strings.Fields("bank-tools bank-web base shop-web shop/box shop/web") {
 			if b.tag(app.WithPrincipal(t.Context(), commit), t, project, "cluster/"+repo) != "" {

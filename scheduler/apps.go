@@ -81,7 +81,7 @@ func (s *Scheduler) newApp(ctx context.Context, a app.App) (app.App, app.StoreCh
 
 // commitApp writes an app together with c. The caller holds s.writeMu.
 func (s *Scheduler) commitApp(a app.App, c app.StoreChange) (app.App, error) {
-	if err := a.CheckService(); err != nil {
+	if err := a.CheckDatabase(); err != nil {
 		return app.App{}, err
 	}
 	if err := s.checkDataConflicts(&a); err != nil {

@@ -267,7 +267,7 @@ func (s *Scheduler) handoverReason(p app.Placement) string {
 	return fmt.Sprintf("waiting for the previous instance on cell %s to stop, because both write to the same data", cell)
 }
 
-// awaitedDatabase returns a managed service that a placement is bound to and that isn't ready, or "". A database that a
+// awaitedDatabase returns a managed database that a placement is bound to and that isn't ready, or "". A database that a
 // user has stopped holds nothing up. The caller holds s.mu.
 func (s *Scheduler) awaitedDatabase(p app.Placement) string {
 	spec := s.specs[app.RevisionKey{App: p.App, Number: p.Revision}]
@@ -277,7 +277,7 @@ func (s *Scheduler) awaitedDatabase(p app.Placement) string {
 
 	for _, name := range spec.BoundServices() {
 		database := s.apps[name]
-		if !database.IsService() || database.DesiredInstances() == 0 {
+		if !database.IsDatabase() || database.DesiredInstances() == 0 {
 			continue
 		}
 

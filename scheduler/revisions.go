@@ -90,7 +90,7 @@ func (s *Scheduler) rolledBack(ctx context.Context, now app.App, revision uint64
 // checkRollbackKeepsData returns an app.ErrInvalid if an earlier revision mounts something else in the place of the app's data,
 // such as the directory from which a volume was made. A rollout that hasn't ended can always be called off.
 func checkRollbackKeepsData(now, to app.App) error {
-	if now.IsService() && !slices.Equal(now.Volumes, to.Volumes) {
+	if now.IsDatabase() && !slices.Equal(now.Volumes, to.Volumes) {
 		return app.WithRemedies(
 			app.Invalid("nothing was rolled back, because revision %d of the database %s has other volumes", to.Revision, now.Name),
 			app.NewRemedy("undoes an upgrade", "service", "rollback", now.Name))

@@ -52,7 +52,7 @@ func (s *Scheduler) failedToStart(name string) bool {
 	defer s.mu.Unlock()
 
 	failed := false
-	if !s.index.unprovenApps[name] || s.apps[name].DesiredInstances() == 0 || s.apps[name].IsService() {
+	if !s.index.unprovenApps[name] || s.apps[name].DesiredInstances() == 0 || s.apps[name].IsDatabase() {
 		return false
 	}
 

@@ -201,6 +201,8 @@ var allRights = map[string]string{
 	"leader/forks/remove.go": "an accepted removal is finished, also if its user leaves",
 	"leader/forks/serve.go":  "cleans up after forks that have failed",
 
+	"leader/forks/operations.go": "it only reads whether a fork has an error",
+
 	"leader/drills/drills.go":   "it lists all drills for alerts, which are filtered by project",
 	"leader/drills/run.go":      "a drill that only admins can change belongs to the cluster, like their backup plans",
 	"leader/previews/follow.go": "a preview ends with its branch, also if its user has left",

@@ -21,6 +21,6 @@ func (c *Client) ReleaseFiles(ctx context.Context, id string) (api.ReleaseFiles,
 }
 
 // EditRelease starts to deploy changed files. The error is app.ErrConflict if a later release has changed them, too.
-func (c *Client) EditRelease(ctx context.Context, id string, edit api.ReleaseEdit) (app.Deploy, error) {
+func (c *Client) EditRelease(ctx context.Context, id string, edit api.ReleaseEdit) (app.Release, error) {
 	return call(ctx, c, api.EditRelease.At(id), edit)
 }

@@ -11,13 +11,13 @@ import (
 	"lattice/app"
 )
 
-// Deploys returns the last releases of each project, newest first.
-func (c *Client) Deploys(ctx context.Context) ([]app.Deploy, error) {
+// Releases returns the last releases of each project, newest first.
+func (c *Client) Releases(ctx context.Context) ([]app.Release, error) {
 	return call(ctx, c, api.ListDeploys, nil)
 }
 
 // StartDeploy asks the brain to deploy files, and returns without waiting for the deploy to end.
-func (c *Client) StartDeploy(ctx context.Context, r app.DeployRequest) (app.Deploy, error) {
+func (c *Client) StartDeploy(ctx context.Context, r app.DeployRequest) (app.Release, error) {
 	return call(ctx, c, api.StartDeploy, r)
 }
 
@@ -26,14 +26,14 @@ func (c *Client) PlanDeploy(ctx context.Context, r app.DeployRequest) (app.Deplo
 	return call(ctx, c, api.PlanDeploy, r)
 }
 
-// FollowDeploy passes the output of a deploy to print, in whole lines, and returns the finished deploy.
-func (c *Client) FollowDeploy(ctx context.Context, id string, print func(text string)) (app.Deploy, error) {
-	return c.FollowDeployFrom(ctx, id, 0, print)
+// FollowRelease passes the output of a deploy to print, in whole lines, and returns the finished deploy.
+func (c *Client) FollowRelease(ctx context.Context, id string, print func(text string)) (app.Release, error) {
+	return c.FollowReleaseFrom(ctx, id, 0, print)
 }
 
-// FollowDeployFrom is FollowDeploy without the output before an offset.
-func (c *Client) FollowDeployFrom(ctx context.Context, id string, offset int64, print func(text string)) (app.Deploy, error) {
-	last := app.DeployOutput{Offset: offset}
+// FollowReleaseFrom is FollowRelease without the output before an offset.
+func (c *Client) FollowReleaseFrom(ctx context.Context, id string, offset int64, print func(text string)) (app.Release, error) {
+	last := app.ReleaseOutput{Offset: offset}
 	err := RetryStream(ctx, func(ctx context.Context) error {
 		for {
 			next, err := call(ctx, c, api.GetDeployOutput.At(id).With("wait", true).With("offset", last.Offset), nil)
@@ -54,8 +54,8 @@ func (c *Client) FollowDeployFrom(ctx context.Context, id string, offset int64, 
 	return last.Deploy, err
 }
 
-// CancelDeploy cancels a queued or running deploy, without waiting for the changes to be reverted.
-func (c *Client) CancelDeploy(ctx context.Context, id string) error {
+// CancelRelease cancels a queued or running deploy, without waiting for the changes to be reverted.
+func (c *Client) CancelRelease(ctx context.Context, id string) error {
 	return send(ctx, c, api.CancelDeploy.At(id), nil)
 }
 
@@ -111,7 +111,7 @@ func (c *Client) ReserveEdit(ctx context.Context, name string) (editing context.
 }
 
 // BeginRelease begins a release whose changes the caller makes with app.WithReleaseKey. The result is zero if no release is needed.
-func (c *Client) BeginRelease(ctx context.Context, r app.ReleaseRequest) (app.Deploy, error) {
+func (c *Client) BeginRelease(ctx context.Context, r app.ReleaseRequest) (app.Release, error) {
 	d, err := call(ctx, c, api.BeginRelease, r)
 	if !errors.Is(err, api.ErrMalformed) {
 		return d, err
@@ -140,7 +140,7 @@ func (c *Client) ExecuteRelease(ctx context.Context, p app.ReleasePlan, id strin
 		case <-patient.Done():
 		}
 		if IsInterrupted(ctx) {
-			err := c.ReportRelease(patient, id, app.ReleaseReport{Progress: app.ReleaseAbandoned})
+			err := c.ReportRelease(patient, id, app.ReleaseReport{Progress: app.ReportedAbandoned})
 			if !errors.Is(err, app.ErrUnavailable) {
 				<-patient.Done()
 			}
@@ -156,6 +156,6 @@ func (c *Client) ReportRelease(ctx context.Context, id string, r app.ReleaseRepo
 }
 
 // RollBackProject begins a release that restores an earlier one, and returns without waiting for its end.
-func (c *Client) RollBackProject(ctx context.Context, r app.ProjectRollback) (app.Deploy, error) {
+func (c *Client) RollBackProject(ctx context.Context, r app.ProjectRollback) (app.Release, error) {
 	return call(ctx, c, api.RollBackProject, r)
 }

@@ -23,23 +23,23 @@ func (c *Client) SetService(ctx context.Context, name string, spec app.ServiceSp
 	return call(ctx, c, api.SetService.At(name), spec)
 }
 
-// RemoveService deletes a service, or returns ErrConflict if the service still has bindings. A managed service's data is kept.
+// RemoveService deletes a service, or returns ErrConflict if the service still has bindings. A managed database's data is kept.
 func (c *Client) RemoveService(ctx context.Context, name string) error {
 	return send(ctx, c, api.RemoveService.At(name), nil)
 }
 
-// RemoveServiceAndData is RemoveService, and also deletes a managed service's volumes. The service may have been removed earlier.
+// RemoveServiceAndData is RemoveService, and also deletes a managed database's volumes. The service may have been removed earlier.
 func (c *Client) RemoveServiceAndData(ctx context.Context, name string) error {
 	return send(ctx, c, api.RemoveService.At(name).With("data", true), nil)
 }
 
-// ServiceTemplates returns the databases that CreateService can create, sorted by name.
-func (c *Client) ServiceTemplates(ctx context.Context) ([]app.ServiceTemplate, error) {
+// DatabaseTemplates returns the databases that CreateService can create, sorted by name.
+func (c *Client) DatabaseTemplates(ctx context.Context) ([]app.DatabaseTemplate, error) {
 	return call(ctx, c, api.ListServiceTemplates, nil)
 }
 
-// CreateService creates a managed service, and returns it without credentials. Its app has the same name, and is still starting.
-func (c *Client) CreateService(ctx context.Context, name string, r api.ServiceRequest) (app.Service, error) {
+// CreateDatabase creates a managed database, and returns it without credentials. Its app has the same name, and is still starting.
+func (c *Client) CreateDatabase(ctx context.Context, name string, r api.DatabaseRequest) (app.Service, error) {
 	return call(ctx, c, api.CreateService.At(name), r)
 }
 
@@ -53,20 +53,20 @@ func (c *Client) UnbindService(ctx context.Context, name, service string) (api.B
 	return call(ctx, c, api.UnbindService.At(name, service), nil)
 }
 
-// UpgradeService moves a managed service to another image or tag, and calls step as it goes. If ctx ends, the old version runs again.
-func (c *Client) UpgradeService(ctx context.Context, name, image string, step func(string)) (app.ServiceServer, error) {
-	return changeVersion(ctx, c, api.UpgradeService.At(name), api.ServiceUpgrade{Image: image}, step)
+// UpgradeDatabase moves a managed database to another image or tag, and calls step as it goes. If ctx ends, the old version runs again.
+func (c *Client) UpgradeDatabase(ctx context.Context, name, image string, step func(string)) (app.Database, error) {
+	return changeVersion(ctx, c, api.UpgradeService.At(name), api.DatabaseUpgrade{Image: image}, step)
 }
 
-// RollBackService returns a managed service to the image and the data that the last upgrade or rollback has replaced.
-func (c *Client) RollBackService(ctx context.Context, name string, step func(string)) (app.ServiceServer, error) {
+// RollBackDatabase returns a managed database to the image and the data that the last upgrade or rollback has replaced.
+func (c *Client) RollBackDatabase(ctx context.Context, name string, step func(string)) (app.Database, error) {
 	return changeVersion(ctx, c, api.RollBackService.At(name), nil, step)
 }
 
 func changeVersion[In any](
-	ctx context.Context, c *Client, e api.Endpoint[In, api.ServiceProgress], in In, step func(string),
-) (result app.ServiceServer, err error) {
-	err = operate(ctx, c, e, in, func(p api.ServiceProgress) error {
+	ctx context.Context, c *Client, e api.Endpoint[In, api.DatabaseProgress], in In, step func(string),
+) (result app.Database, err error) {
+	err = operate(ctx, c, e, in, func(p api.DatabaseProgress) error {
 		if p.Result != nil {
 			result = *p.Result
 		} else {

@@ -14,7 +14,7 @@ import (
 )
 
 // UploadDeploy deploys the tar stream that write makes, and returns when the brain has the files.
-func (c *Client) UploadDeploy(ctx context.Context, r api.DeployUpload, write func(io.Writer) error) (app.Deploy, error) {
+func (c *Client) UploadDeploy(ctx context.Context, r api.DeployUpload, write func(io.Writer) error) (app.Release, error) {
 	e := api.UploadDeploy.With("name", r.Name).With("compose", r.Compose).With("reset", r.Reset)
 	if r.Rehearse != nil {
 		e = e.With("rehearse", strconv.FormatBool(*r.Rehearse))

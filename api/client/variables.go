@@ -24,7 +24,7 @@ func (c *Client) VariableValues(ctx context.Context, project string) (app.Projec
 
 // ChangeVariables returns the releases that a change has begun, without waiting for them. The change is stored when one
 // of them succeeds, or at once if there are none.
-func (c *Client) ChangeVariables(ctx context.Context, project string, change app.VariablesChange) ([]app.Deploy, error) {
+func (c *Client) ChangeVariables(ctx context.Context, project string, change app.VariablesChange) ([]app.Release, error) {
 	return call(ctx, c, api.ChangeVariables.At(project), change)
 }
 

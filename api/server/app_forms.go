@@ -39,5 +39,5 @@ func (s *server) draftAppUpdate(c *gin.Context, form appform.UpdateForm) (appfor
 }
 
 func validateDraft(a app.App) error {
-	return errors.Join(a.Validate(), validateImage(a.Image), a.CheckService())
+	return errors.Join(a.Validate(), validateImage(a.Image), a.CheckDatabase())
 }

@@ -34,7 +34,7 @@ func (s *server) importDatabase(c *gin.Context, _ api.None) (w work[api.Database
 	w.ClaimsLate = true
 	w.cleanUp = dump.close
 	w.run = func(ctx context.Context, _ func(api.DatabaseImportResult)) (api.DatabaseImportResult, error) {
-		kept, err := s.cfg.Services.Import(ctx, name, r, readerFunc(func(p []byte) (int, error) {
+		kept, err := s.cfg.Databases.Import(ctx, name, r, readerFunc(func(p []byte) (int, error) {
 			n, err := dump.Read(p)
 			if err != nil && err != io.EOF && connected.Err() != nil {
 				operations.FromContext(ctx).Interrupt(errDumpCutOff)

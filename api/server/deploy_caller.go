@@ -36,9 +36,9 @@ const CheckoutDir = "/repository"
 // paths in the sandbox.
 func withoutCheckout(a app.App) app.App {
 	trigger, dir, _ := strings.Cut(a.AppliedFrom, ":"+CheckoutDir+"/")
-	from, ok := map[app.DeployTrigger]string{
+	from, ok := map[app.ReleaseTrigger]string{
 		app.TriggerPush: "an upload or a git push", app.TriggerGit: "the project's repository", app.TriggerAPI: "the dashboard or the API",
-	}[app.DeployTrigger(trigger)]
+	}[app.ReleaseTrigger(trigger)]
 	if !ok {
 		return a
 	}

@@ -18,15 +18,15 @@ type Deploys interface {
 
 	// StartFiles begins a deploy for a user in the background. PlanFiles returns the changes that the deploy would
 	// make.
-	StartFiles(user string, r app.DeployRequest) (app.Deploy, error)
+	StartFiles(user string, r app.DeployRequest) (app.Release, error)
 	PlanFiles(ctx context.Context, user string, r app.DeployRequest) (app.DeployPlan, error)
 
-	History(project string) []app.Deploy // newest first; an empty project stands for all
-	Deploy(id string) (app.Deploy, bool)
+	History(project string) []app.Release // newest first; an empty project stands for all
+	Release(id string) (app.Release, bool)
 
 	// Output returns a deploy's output, starting at offset. If there is no output yet, the call waits, at most until
 	// ctx ends.
-	Output(ctx context.Context, id string, offset int64) (app.DeployOutput, error)
+	Output(ctx context.Context, id string, offset int64) (app.ReleaseOutput, error)
 
 	// Cancel returns ErrConflict if the deploy has ended, and ErrForbidden if who may not undo it.
 	Cancel(who app.Principal, id string) error
@@ -37,24 +37,24 @@ type Deploys interface {
 
 	// Begin begins a release whose changes the caller makes, or returns the zero value if nothing would change. Report
 	// returns ErrConflict if that release has ended without success.
-	Begin(ctx context.Context, r app.ReleaseRequest) (app.Deploy, error)
+	Begin(ctx context.Context, r app.ReleaseRequest) (app.Release, error)
 	Report(ctx context.Context, id string, r app.ReleaseReport) error
 
 	// AcceptPlan takes over the caller's releases with the plan's key. Unless it fails, the caller must run the result.
 	AcceptPlan(ctx context.Context, p app.ReleasePlan) (Execution, error)
 
 	// RollBack begins a rollback with the caller's rights. Before it returns, it calls check for each app that would change.
-	RollBack(ctx context.Context, r app.ProjectRollback, check func(before, after app.App) error) (app.Deploy, error)
+	RollBack(ctx context.Context, r app.ProjectRollback, check func(before, after app.App) error) (app.Release, error)
 	PlanRollBack(ctx context.Context, r app.ProjectRollback, check func(before, after app.App) error) (app.DeployPlan, error)
 
 	// Compare returns how the apps of two releases differ.
-	Compare(from, to app.Deploy) (app.DeployPlan, error)
+	Compare(from, to app.Release) (app.DeployPlan, error)
 
 	// Files returns the files of a release, as far as who may read them. StartEdit and PlanEdit are StartFiles and PlanFiles for
 	// a changed version, and return ErrConflict if the current release has other files than base.
-	Files(who app.Principal, d app.Deploy) (api.ReleaseFiles, error)
-	StartEdit(who app.Principal, base app.Deploy, edit api.ReleaseEdit) (app.Deploy, error)
-	PlanEdit(ctx context.Context, who app.Principal, base app.Deploy, edit api.ReleaseEdit) (app.DeployPlan, error)
+	Files(who app.Principal, d app.Release) (api.ReleaseFiles, error)
+	StartEdit(who app.Principal, base app.Release, edit api.ReleaseEdit) (app.Release, error)
+	PlanEdit(ctx context.Context, who app.Principal, base app.Release, edit api.ReleaseEdit) (app.DeployPlan, error)
 
 	// Hold keeps commits that don't change an app from undoing its rollback.
 	Hold(app string) error
@@ -66,17 +66,17 @@ type Execution interface {
 	Run(permitted, watched context.Context, send func(any)) error
 }
 
-func (s *server) listDeploys(c *gin.Context) ([]app.Deploy, error) {
+func (s *server) listDeploys(c *gin.Context) ([]app.Release, error) {
 	if s.cfg.Deploys == nil {
 		return nil, nil
 	}
 	return s.cfg.Deploys.History(c.Query("project")), nil
 }
 
-func (s *server) showDeployOutput(c *gin.Context) (app.DeployOutput, error) {
+func (s *server) showDeployOutput(c *gin.Context) (app.ReleaseOutput, error) {
 	offset, err := strconv.ParseInt(cmp.Or(c.Query("offset"), "0"), 10, 64)
 	if err != nil || offset < 0 {
-		return app.DeployOutput{}, app.Invalid("invalid query parameter offset: use the offset of the previous response")
+		return app.ReleaseOutput{}, app.Invalid("invalid query parameter offset: use the offset of the previous response")
 	}
 
 	ctx, cancel := context.WithTimeout(c.Request.Context(), s.cfg.Heartbeat)
@@ -88,7 +88,7 @@ func (s *server) showDeployOutput(c *gin.Context) (app.DeployOutput, error) {
 	return s.cfg.Deploys.Output(ctx, c.Param("id"), offset)
 }
 
-func (s *server) startDeploy(c *gin.Context, r app.DeployRequest) (app.Deploy, error) {
+func (s *server) startDeploy(c *gin.Context, r app.DeployRequest) (app.Release, error) {
 	return s.cfg.Deploys.StartFiles(callerOf(c).Name, r)
 }
 
@@ -115,9 +115,9 @@ func (s *server) reserveRelease(c *gin.Context, r app.ReleaseReservation) {
 	})
 }
 
-func (s *server) beginRelease(c *gin.Context, r app.ReleaseRequest) (app.Deploy, error) {
+func (s *server) beginRelease(c *gin.Context, r app.ReleaseRequest) (app.Release, error) {
 	if s.cfg.Deploys == nil {
-		return app.Deploy{}, nil
+		return app.Release{}, nil
 	}
 	return s.cfg.Deploys.Begin(c.Request.Context(), r)
 }
@@ -144,7 +144,7 @@ func (s *server) reportRelease(c *gin.Context, r app.ReleaseReport) error {
 	return s.cfg.Deploys.Report(c.Request.Context(), c.Param("id"), r)
 }
 
-func (s *server) rollBackProject(c *gin.Context, r app.ProjectRollback) (app.Deploy, error) {
+func (s *server) rollBackProject(c *gin.Context, r app.ProjectRollback) (app.Release, error) {
 	return s.cfg.Deploys.RollBack(c.Request.Context(), r, func(before, after app.App) error { return s.checkChange(c, before, after) })
 }
 
@@ -176,10 +176,10 @@ func (s *server) showReleaseFiles(c *gin.Context) (api.ReleaseFiles, error) {
 	return s.cfg.Deploys.Files(callerOf(c), d)
 }
 
-func (s *server) editRelease(c *gin.Context, edit api.ReleaseEdit) (app.Deploy, error) {
+func (s *server) editRelease(c *gin.Context, edit api.ReleaseEdit) (app.Release, error) {
 	base, err := s.findDeploy(c)
 	if err != nil {
-		return app.Deploy{}, err
+		return app.Release{}, err
 	}
 	return s.cfg.Deploys.StartEdit(callerOf(c), base, edit)
 }

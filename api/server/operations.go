@@ -127,7 +127,7 @@ func noteStep(op *operations.Op, progress any) {
 		if p.Done > 0 && p.Total > 0 {
 			op.SetStep(fmt.Sprintf("%d %% done", min(100, p.Done*100/p.Total)))
 		}
-	case api.ServiceProgress:
+	case api.DatabaseProgress:
 		op.SetStep(p.Step)
 	case app.DrillProgress:
 		op.SetStep(p.Step)

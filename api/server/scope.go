@@ -172,10 +172,10 @@ func (s *server) checkVolumeGroup(who app.Principal, id string) error {
 }
 
 // findDeploy returns the deploy of the request's path, if the caller has access to its project.
-func (s *server) findDeploy(c *gin.Context) (app.Deploy, error) {
-	d, ok := s.cfg.Deploys.Deploy(c.Param("id"))
+func (s *server) findDeploy(c *gin.Context) (app.Release, error) {
+	d, ok := s.cfg.Deploys.Release(c.Param("id"))
 	if !ok || !callerOf(c).HasProject(d.Project) {
-		return app.Deploy{}, app.WithRemedies(api.Errorf(app.ErrNotFound, "there is no release %.100q", c.Param("id")),
+		return app.Release{}, app.WithRemedies(api.Errorf(app.ErrNotFound, "there is no release %.100q", c.Param("id")),
 			app.NewRemedy("lists the last ones", "releases"))
 	}
 	return d, nil

@@ -65,10 +65,10 @@ type Config struct {
 	Drills       Drills
 	ForkIndex    *app.ForkIndex
 
-	Volumes  Volumes
-	Projects Projects
-	Secrets  Secrets
-	Services Services
+	Volumes   Volumes
+	Projects  Projects
+	Secrets   Secrets
+	Databases Databases
 
 	LogDrains LogDrains
 	Deploys   Deploys

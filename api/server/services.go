@@ -25,7 +25,7 @@ func (s *server) services(wanted func(name string) bool) []app.Service {
 			x.Problem = "its credentials can't be read: set them again"
 		}
 		if x.Template != "" {
-			x.Server = s.cfg.Services.Server(name)
+			x.Server = s.cfg.Databases.Server(name)
 		}
 		all = append(all, x)
 	}
@@ -89,5 +89,5 @@ func (s *server) removeService(c *gin.Context) error {
 	if x, err := s.findService(c.Param("name")); err == nil && x.Template == "" && x.Problem == "" {
 		return s.cfg.Secrets.RemoveSecret(c.Request.Context(), app.ServiceSecret(x.Name))
 	}
-	return s.cfg.Services.Remove(c.Request.Context(), c.Param("name"), boolQuery(c, "data"))
+	return s.cfg.Databases.Remove(c.Request.Context(), c.Param("name"), boolQuery(c, "data"))
 }

@@ -17,20 +17,20 @@ import (
 // An AppCheck returns an error unless an app is valid, and the caller may make that change. before is zero for a new app.
 type AppCheck func(before, after app.App) error
 
-// Services manages the databases that are made from templates. Names are unique names. All methods can be called concurrently.
-type Services interface {
-	Templates() []app.ServiceTemplate
+// Databases manages the databases that are made from templates. Names are unique names. All methods can be called concurrently.
+type Databases interface {
+	Templates() []app.DatabaseTemplate
 
 	// Create returns once the app is stored, or ErrExists if a service or an app has the name.
-	Create(ctx context.Context, name string, r api.ServiceRequest, check AppCheck) error
+	Create(ctx context.Context, name string, r api.DatabaseRequest, check AppCheck) error
 
 	// Remove removes a service with its app, or returns ErrConflict if it's in use. deleteData also works after the removal.
 	Remove(ctx context.Context, name string, deleteData bool) error
 
-	// Server returns nil unless there is such a managed service.
-	Server(name string) *app.ServiceServer
+	// Server returns nil unless there is such a managed database.
+	Server(name string) *app.Database
 
-	// Remember binds future apps called client to a managed service. A nil bindingName ends that.
+	// Remember binds future apps called client to a managed database. A nil bindingName ends that.
 	Remember(service, client string, bindingName *string) (wasBound bool, err error)
 
 	// WithBindings returns a new app with the bindings that are remembered for it.
@@ -47,12 +47,12 @@ type Services interface {
 	Import(ctx context.Context, name string, r api.DatabaseImport, dump io.Reader) (kept string, err error)
 }
 
-func (s *server) listServiceTemplates(*gin.Context) ([]app.ServiceTemplate, error) {
-	return s.cfg.Services.Templates(), nil
+func (s *server) listDatabaseTemplates(*gin.Context) ([]app.DatabaseTemplate, error) {
+	return s.cfg.Databases.Templates(), nil
 }
 
-func (s *server) createService(c *gin.Context, r api.ServiceRequest) (app.Service, error) {
-	if err := s.cfg.Services.Create(c.Request.Context(), c.Param("name"), r, s.appCheck(c)); err != nil {
+func (s *server) createDatabase(c *gin.Context, r api.DatabaseRequest) (app.Service, error) {
+	if err := s.cfg.Databases.Create(c.Request.Context(), c.Param("name"), r, s.appCheck(c)); err != nil {
 		return app.Service{}, err
 	}
 	created, err := s.showService(c)
@@ -69,27 +69,27 @@ func (s *server) appCheck(c *gin.Context) AppCheck {
 	}
 }
 
-func (s *server) upgradeService(c *gin.Context, r api.ServiceUpgrade) (w work[api.ServiceProgress], err error) {
+func (s *server) upgradeDatabase(c *gin.Context, r api.DatabaseUpgrade) (w work[api.DatabaseProgress], err error) {
 	if r.Image == "" {
 		return w, app.Invalid(`missing field "image": send an image, or a tag such as 18`)
 	}
 	w.Spec = OnDatabase(c.Param("name"))
 	w.run = copyJob(s, s.versionJob(c, func(ctx context.Context, name string, step func(string)) error {
-		return s.cfg.Services.Upgrade(ctx, name, r.Image, s.appCheck(c), step)
+		return s.cfg.Databases.Upgrade(ctx, name, r.Image, s.appCheck(c), step)
 	}))
 	return w, nil
 }
 
-func (s *server) rollBackService(c *gin.Context, _ api.None) (w work[api.ServiceProgress], err error) {
+func (s *server) rollBackDatabase(c *gin.Context, _ api.None) (w work[api.DatabaseProgress], err error) {
 	w.Spec = OnDatabase(c.Param("name"))
-	w.run = s.versionJob(c, s.cfg.Services.RollBack)
+	w.run = s.versionJob(c, s.cfg.Databases.RollBack)
 	return w, nil
 }
 
-func (s *server) versionJob(c *gin.Context, change func(context.Context, string, func(string)) error) job[api.ServiceProgress] {
-	return func(ctx context.Context, progress func(api.ServiceProgress)) (api.ServiceProgress, error) {
-		err := change(ctx, c.Param("name"), func(step string) { progress(api.ServiceProgress{Step: step}) })
-		return api.ServiceProgress{Result: s.cfg.Services.Server(c.Param("name"))}, err
+func (s *server) versionJob(c *gin.Context, change func(context.Context, string, func(string)) error) job[api.DatabaseProgress] {
+	return func(ctx context.Context, progress func(api.DatabaseProgress)) (api.DatabaseProgress, error) {
+		err := change(ctx, c.Param("name"), func(step string) { progress(api.DatabaseProgress{Step: step}) })
+		return api.DatabaseProgress{Result: s.cfg.Databases.Server(c.Param("name"))}, err
 	}
 }
 
@@ -136,7 +136,7 @@ func (s *server) setBinding(c *gin.Context, as *string) (result api.BindingResul
 
 	wasRemembered := false
 	if service.Template != "" {
-		if wasRemembered, err = s.cfg.Services.Remember(service.Name, name, as); err != nil {
+		if wasRemembered, err = s.cfg.Databases.Remember(service.Name, name, as); err != nil {
 			return result, err
 		}
 	}
@@ -146,7 +146,7 @@ func (s *server) setBinding(c *gin.Context, as *string) (result api.BindingResul
 
 	if result.Deferred {
 		next.Services = nil
-		next = s.cfg.Services.WithBindings(next)
+		next = s.cfg.Databases.WithBindings(next)
 	}
 	variables, err := next.URLVariables(func(short string) (app.ServiceSpec, error) {
 		bound, err := s.findService(app.JoinName(short, app.ProjectOf(name)))

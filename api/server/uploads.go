@@ -18,10 +18,10 @@ import (
 type Uploads interface {
 	// Upload begins a deploy of a tar stream, and returns when the deploy has read the stream or has ended. The error is
 	// ErrForbidden if the user can't deploy there.
-	Upload(ctx context.Context, user string, r api.DeployUpload, files io.Reader) (app.Deploy, error)
+	Upload(ctx context.Context, user string, r api.DeployUpload, files io.Reader) (app.Release, error)
 }
 
-func (s *server) uploadDeploy(c *gin.Context) (app.Deploy, error) {
+func (s *server) uploadDeploy(c *gin.Context) (app.Release, error) {
 	r := api.DeployUpload{Name: c.Query("name"), Compose: boolQuery(c, "compose"), Reset: boolQuery(c, "reset")}
 	if c.Query("rehearse") != "" {
 		r.Rehearse = new(boolQuery(c, "rehearse"))

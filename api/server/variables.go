@@ -15,7 +15,7 @@ type Variables interface {
 
 	// ChangeVariables begins the releases for a change, which is stored when one of them succeeds. If there are none, it
 	// is stored at once.
-	ChangeVariables(who app.Principal, project string, change app.VariablesChange) ([]app.Deploy, error)
+	ChangeVariables(who app.Principal, project string, change app.VariablesChange) ([]app.Release, error)
 
 	// Purge deletes the variables and the releases of a project. The error is ErrConflict if it has apps, or is being deployed,
 	// and ErrNotFound if there is nothing to delete.
@@ -42,7 +42,7 @@ func (s *server) showVariables(c *gin.Context) (app.ProjectVariables, error) {
 	return vars, err
 }
 
-func (s *server) changeVariables(c *gin.Context, change app.VariablesChange) ([]app.Deploy, error) {
+func (s *server) changeVariables(c *gin.Context, change app.VariablesChange) ([]app.Release, error) {
 	return s.cfg.Deploys.ChangeVariables(callerOf(c), c.Param("project"), change)
 }
 

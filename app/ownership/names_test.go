@@ -242,7 +242,7 @@ func TestAllowedNetworks(t *testing.T) {
 	projects := []app.Project{{Name: "shop", Networks: []string{"proxy"}}}
 	names := ownership.NewNames("apps.test", nil, projects, slices.Values([]app.App{named("web.bank net=proxy alias=teller")}))
 	for _, c := range []struct {
-		trigger             app.DeployTrigger
+		trigger             app.ReleaseTrigger
 		before, after, want string
 	}{
 		{app.TriggerGit, "x.shop", "x.shop net=proxy", "<nil>"},
@@ -253,7 +253,7 @@ func TestAllowedNetworks(t *testing.T) {
 		{app.TriggerGit, "x.shop alias=teller", "x.shop alias=teller net=proxy", "the name teller belongs to another project"},
 	} {
 		after := named(c.after)
-		who, err := app.AdminToken().ForDeploy(app.Deploy{Project: app.ProjectOf(after.Name), Trigger: c.trigger})
+		who, err := app.AdminToken().ForDeploy(app.Release{Project: app.ProjectOf(after.Name), Trigger: c.trigger})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -17,8 +17,8 @@ func TestOnlyRedactWithholdsOutput(t *testing.T) {
 
 	build := app.TaskOptions{Build: &app.Build{}}
 	for _, v := range []any{
-		[]app.Deploy{{State: app.DeployFailed, Error: "marker"}},
-		app.DeployOutput{Deploy: app.Deploy{State: app.DeployFailed, Error: "marker"}},
+		[]app.Release{{State: app.ReleaseFailed, Error: "marker"}},
+		app.ReleaseOutput{Deploy: app.Release{State: app.ReleaseFailed, Error: "marker"}},
 		&app.RepositoryStatus{Error: "marker"},
 		[]app.Alert{{Rule: app.AlertDeploy, Cause: "marker"}},
 		app.Task{TaskOptions: app.TaskOptions{Build: &app.Build{Inline: "marker"}}},

@@ -14,7 +14,7 @@ const DatabaseVariable = "DATABASE_URL"
 // An entry is a service in VCAP_SERVICES.
 type entry struct {
 	Credentials map[string]any
-	URLVariable string `json:"url_variable"` // only managed services have it
+	URLVariable string `json:"url_variable"` // only managed databases have it
 }
 
 func (e entry) uri() string {
@@ -57,7 +57,7 @@ func RailsURL(uri string) string {
 	return schemes[u.Scheme] + uri[len(u.Scheme):]
 }
 
-// URLVariables returns the URLs of the managed services in a value of VCAP_SERVICES, as NAME=value.
+// URLVariables returns the URLs of the managed databases in a value of VCAP_SERVICES, as NAME=value.
 func URLVariables(vcapServices string) (env []string) {
 	for _, e := range entries(vcapServices) {
 		if e.URLVariable != "" && e.uri() != "" {

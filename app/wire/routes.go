@@ -175,7 +175,7 @@ func NewRouteConfig(s app.Status) RouteConfig {
 	}
 	r.Isolated = s.App.Isolated
 	r.Services = s.App.BoundServices()
-	r.IsService = s.App.IsService()
+	r.IsService = s.App.IsDatabase()
 	r.NoEgress = s.App.NoEgress
 	r.Access = s.App.Access
 	r.ForkAuth = s.ForkAuth

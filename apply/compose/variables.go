@@ -28,8 +28,8 @@ type Stored struct {
 	// OnBrain lets stored values win over the files. Otherwise they are only used where Docker would have no value.
 	OnBrain bool
 
-	// Again says that the files were deployed before, so a missing .env is no mistake.
-	Again bool
+	// FromStoredSource says that the files were deployed before, so a missing .env is no mistake.
+	FromStoredSource bool
 
 	// Committed returns the content that a file has in the last commit, if it is there. Nil means that nothing is
 	// remembered from env files.
@@ -226,7 +226,7 @@ func (r *resolver) readServiceFile(entry types.EnvFile, lookup lookupFunc) (map[
 	maps.DeleteFunc(own, func(_ string, v app.Variable) bool { return v.Repository != "" })
 
 	needsStandIn := isUnknown && bool(entry.Required)
-	hasStandIn := filepath.IsLocal(name) && (len(own) > 0 || (r.Again && name == dotEnv))
+	hasStandIn := filepath.IsLocal(name) && (len(own) > 0 || (r.FromStoredSource && name == dotEnv))
 	switch {
 	case needsStandIn && !hasStandIn:
 		return nil, err

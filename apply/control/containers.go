@@ -141,7 +141,7 @@ func removeAndWait(ctx context.Context, e *apply.Env, name string) error {
 func DependsOn(a, b *app.App) bool {
 	name, project := app.SplitName(b.Name)
 	isListed := project == app.ProjectOf(a.Name) && slices.Contains(a.StopBefore, name)
-	isBound := b.IsService() && slices.Contains(a.BoundServices(), b.Name)
+	isBound := b.IsDatabase() && slices.Contains(a.BoundServices(), b.Name)
 	return isListed || isBound || a.NetworkOwner() == b.Name
 }
 

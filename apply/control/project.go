@@ -40,7 +40,7 @@ func RemoveAll(ctx context.Context, e *apply.Env, p inspect.ProjectContents, vol
 	bySet := map[string][]app.Status{}
 	var databases []app.Status // can only be removed once nothing is bound to them
 	for _, s := range p.Apps {
-		if s.App.IsService() {
+		if s.App.IsDatabase() {
 			databases = append(databases, s)
 		} else {
 			bySet[s.App.ApplySet] = append(bySet[s.App.ApplySet], s)

@@ -21,9 +21,9 @@ func TestTemplates(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			a, err := template.App(t.Context(), "db.shop", app.ServiceVersion{Volume: "data", Image: template.Image}, variables)
-			if err != nil || a.Validate() != nil || a.CheckService() != nil {
-				t.Fatal(err, a.Validate(), a.CheckService())
+			a, err := template.App(t.Context(), "db.shop", app.DatabaseVersion{Volume: "data", Image: template.Image}, variables)
+			if err != nil || a.Validate() != nil || a.CheckDatabase() != nil {
+				t.Fatal(err, a.Validate(), a.CheckDatabase())
 			}
 			if !a.NoRoutes || len(a.PortRoutes) > 0 || a.Readiness == nil || len(a.PreSnapshot) != 1 {
 				t.Fatalf("it has a route, or no check or hook: %+v", a)

@@ -23,7 +23,7 @@ var ErrInterrupted = errors.New("the command in the database's container was kil
 // maxMessage is how much of a command's messages is kept, in bytes.
 const maxMessage = 2000
 
-// A Server is a running container with one of the templates' engines. It need not be a managed service.
+// A Server is a running container with one of the templates' engines. It need not be a managed database.
 type Server struct {
 	App      app.App
 	Open     func(context.Context, sessions.Request) (sessions.Conn, error) // opens a session in the container
@@ -35,7 +35,7 @@ type Server struct {
 
 // Detect sets s.Template from the programs in the container. The error is app.ErrInvalid if it has no known engine.
 func (s *Server) Detect(ctx context.Context) (err error) {
-	if s.App.IsService() {
+	if s.App.IsDatabase() {
 		s.Template, err = Find(s.App.ServiceTemplate)
 		return err
 	}
@@ -137,7 +137,7 @@ func (s *Server) PruneAll(ctx context.Context) error {
 	kept, err := s.detectKept(ctx)
 	_, hasFailed := errors.AsType[commandError](err)
 	switch {
-	case !s.App.IsService() && (hasFailed || errors.Is(err, app.ErrInvalid)):
+	case !s.App.IsDatabase() && (hasFailed || errors.Is(err, app.ErrInvalid)):
 		return nil
 	case err != nil || len(kept) == 0:
 		return err

@@ -28,7 +28,7 @@ var files embed.FS
 
 // A Template is a Compose file with one service, and the x-template at its top. Templates are shared, and must not be modified.
 type Template struct {
-	app.ServiceTemplate
+	app.DatabaseTemplate
 	Aliases []string `json:"aliases"` // other names for the template
 
 	Variables   map[string]string `json:"variables"`    // definitions for template.Generate
@@ -119,7 +119,7 @@ func (t *Template) Generate(known map[string]string) (map[string]string, error) 
 }
 
 // App returns the app of the service with a unique name. variables is a result of Generate.
-func (t *Template) App(ctx context.Context, name string, v app.ServiceVersion, variables map[string]string) (app.App, error) {
+func (t *Template) App(ctx context.Context, name string, v app.DatabaseVersion, variables map[string]string) (app.App, error) {
 	env := map[string]string{"COMPOSE_PROJECT_NAME": t.Name, "COMPOSE_DISABLE_ENV_FILE": "true"}
 	maps.Copy(env, variables)
 	project, err := compose.Load(ctx, nil, "/", []compose.File{{Name: t.Name + ".yaml", Content: t.compose}}, env)

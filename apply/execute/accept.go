@@ -138,7 +138,7 @@ func (j *AcceptedJob) CarryOut(ctx, cancelled context.Context, log *apply.Env, s
 		return nil
 	})
 	if crash != nil {
-		j.last = outcome{progress: app.ReleaseFailed, err: crash}
+		j.last = outcome{progress: app.ReportedFailed, err: crash}
 	}
 	return newReport(j.last.progress, j.last.err)
 }

@@ -127,7 +127,7 @@ func TestPanicsOnlyFailTheJob(t *testing.T) {
 		}
 
 		report := j.CarryOut(t.Context(), t.Context(), &apply.Env{Progress: apply.Silent{}}, func(any) {})
-		if report.Progress != app.ReleaseFailed || !strings.Contains(report.Error, "internal error") {
+		if report.Progress != app.ReportedFailed || !strings.Contains(report.Error, "internal error") {
 			t.Errorf("%s: got %+v", name, report)
 		}
 	}

@@ -21,7 +21,7 @@ func (c *convergence) delegate(ctx context.Context) (o outcome, isDelegated bool
 	r := c.release
 	encoded, err := json.Marshal(c.sentJob())
 	if err != nil {
-		return outcome{err: r.end(ctx, app.ReleaseFailed, fmt.Errorf("encode the plan: %w", err))}, true
+		return outcome{err: r.end(ctx, app.ReportedFailed, fmt.Errorf("encode the plan: %w", err))}, true
 	}
 
 	shown := newPlayer(ctx, c.Executor)
@@ -91,11 +91,11 @@ func (c *convergence) conclude(ctx context.Context, last sentOutcome) outcome {
 	o := outcome{ran: last.Ran, progress: last.Progress, err: last.Failure.err()}
 	for _, id := range c.release.ids {
 		switch {
-		case o.progress == app.ReleaseFailed:
+		case o.progress == app.ReportedFailed:
 			c.release.awaitUndo(ctx, id, last.Offset, o.err)
-		case o.progress == app.ReleaseAbandoned && last.Complete:
+		case o.progress == app.ReportedAbandoned && last.Complete:
 			c.Progress.Info("\nAll changes were made, so the release goes on: '%s release cancel %s' undoes it.", c.ProgramName(), id)
-		case o.progress == app.ReleaseAbandoned:
+		case o.progress == app.ReportedAbandoned:
 			c.Progress.Info("\nThe brain undoes the release: '%s release show %s' follows that.", c.ProgramName(), id)
 		}
 	}
@@ -107,11 +107,11 @@ func (c *convergence) followRelease(ctx context.Context) error {
 	c.Progress.Warn("lost the connection, or the leader has changed; following the release from its beginning")
 
 	for _, id := range c.release.ids {
-		ended, err := c.Brain.FollowDeploy(ctx, id, func(text string) { apply.Relay(c.Progress, text) })
+		ended, err := c.Brain.FollowRelease(ctx, id, func(text string) { apply.Relay(c.Progress, text) })
 		if err != nil {
 			return fmt.Errorf("%w\n'%s release show %s' says how the release has ended, or follows it", err, c.ProgramName(), id)
 		}
-		if ended.State != app.DeploySucceeded {
+		if ended.State != app.ReleaseSucceeded {
 			return apply.Fail(apply.Failed, fmt.Errorf("release %d of %s hasn't succeeded: %s", ended.Number, ended.Project, ended.Error))
 		}
 	}

@@ -55,7 +55,7 @@ func (j *Job) removals() []plan.Step {
 }
 
 // begin begins the release of d, and provides all that the job needs from this machine. Unless it fails, the caller must call execute.
-func (c *convergence) begin(ctx context.Context, d *plan.Deployment, trigger app.DeployTrigger) (err error) {
+func (c *convergence) begin(ctx context.Context, d *plan.Deployment, trigger app.ReleaseTrigger) (err error) {
 	if c.release, err = c.beginRelease(ctx, d, trigger); err != nil {
 		return err
 	}

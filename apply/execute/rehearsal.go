@@ -55,8 +55,8 @@ func rehearsalName(project string, release int) string {
 }
 
 // isReplacedBy reports whether the rehearsal of a release removes the fork f.
-func isReplacedBy(f app.ForkStatus, project string, release int, all []app.Deploy) bool {
-	isInUse := slices.ContainsFunc(all, func(d app.Deploy) bool {
+func isReplacedBy(f app.ForkStatus, project string, release int, all []app.Release) bool {
+	isInUse := slices.ContainsFunc(all, func(d app.Release) bool {
 		return d.Project == project && !d.Ended() && d.Number != release && f.Name == rehearsalName(project, d.Number)
 	})
 	isOfUpdate := f.Name == rehearsalName(project, 0)
@@ -69,7 +69,7 @@ func (e *Executor) OpenRehearsal(ctx context.Context, project string, release in
 	if err != nil {
 		return Rehearsal{}, err
 	}
-	releases, err := e.Brain.Deploys(ctx)
+	releases, err := e.Brain.Releases(ctx)
 	if err != nil {
 		return Rehearsal{}, err
 	}
@@ -122,7 +122,7 @@ func needsRehearsal(e *apply.Env, d *plan.Deployment, project string) bool {
 }
 
 // rehearseRelease rehearses what d does in the project of a release.
-func (e *Executor) rehearseRelease(ctx context.Context, d *plan.Deployment, release app.Deploy, startsAll bool) error {
+func (e *Executor) rehearseRelease(ctx context.Context, d *plan.Deployment, release app.Release, startsAll bool) error {
 	images, err := pinImages(ctx, e.Env, d)
 	if err != nil {
 		return err

@@ -7,7 +7,7 @@ import (
 )
 
 func TestWhichForksARehearsalReplaces(t *testing.T) {
-	releases := []app.Deploy{{Project: "shop", Number: 1, State: app.DeployFailed}, {Project: "shop", Number: 2, State: app.DeployRunning}}
+	releases := []app.Release{{Project: "shop", Number: 1, State: app.ReleaseFailed}, {Project: "shop", Number: 2, State: app.ReleaseRunning}}
 	for _, c := range []struct {
 		name, parent        string
 		purpose             app.ForkPurpose

@@ -33,7 +33,7 @@ type release struct {
 const leaveTimeout = 2 * time.Second
 
 // releaseRequests describes d for each project that it concerns.
-func releaseRequests(d *plan.Deployment, trigger app.DeployTrigger) map[string]*app.ReleaseRequest {
+func releaseRequests(d *plan.Deployment, trigger app.ReleaseTrigger) map[string]*app.ReleaseRequest {
 	all := map[string]*app.ReleaseRequest{}
 	requestOf := func(name string) *app.ReleaseRequest {
 		project := app.ProjectOf(name)
@@ -77,7 +77,7 @@ func releaseRequests(d *plan.Deployment, trigger app.DeployTrigger) map[string]*
 
 // beginRelease tells the brain what d is about to change, and rehearses that if required. Unless it fails, the caller
 // must call end.
-func (e *Executor) beginRelease(ctx context.Context, d *plan.Deployment, trigger app.DeployTrigger) (*release, error) {
+func (e *Executor) beginRelease(ctx context.Context, d *plan.Deployment, trigger app.ReleaseTrigger) (*release, error) {
 	r := &release{Env: e.Env, key: d.ReleaseKey, stopLease: func() {}}
 	if d.Options.Preview || d.IsRehearsal || d.Options.DepsOnly { // 'compose run' isn't a deploy
 		return r, nil
@@ -85,13 +85,13 @@ func (e *Executor) beginRelease(ctx context.Context, d *plan.Deployment, trigger
 
 	r.reservation = d.Files.Reservation
 	if err := r.reservation.During(ctx, context.Cause); err != nil { // it may have been cancelled since the plan was made
-		return nil, r.end(ctx, app.ReleaseFailed, err)
+		return nil, r.end(ctx, app.ReportedFailed, err)
 	}
 
 	d.ReleaseKey = cmp.Or(d.ReleaseKey, rand.Text())
 	r.key = d.ReleaseKey
 	requests := releaseRequests(d, trigger)
-	var rehearsed []app.Deploy
+	var rehearsed []app.Release
 	for _, project := range slices.Sorted(maps.Keys(requests)) {
 		request := *requests[project]
 		needsRehearsal := needsRehearsal(e.Env, d, project)
@@ -106,14 +106,14 @@ func (e *Executor) beginRelease(ctx context.Context, d *plan.Deployment, trigger
 
 		made, err := e.Brain.BeginRelease(ctx, request)
 		if err != nil {
-			return nil, r.end(ctx, app.ReleaseFailed, fmt.Errorf("begin a release of %s: %w", project, err))
+			return nil, r.end(ctx, app.ReportedFailed, fmt.Errorf("begin a release of %s: %w", project, err))
 		}
 		if made.Trigger.IsLocal() { // the brain ends its own deploys
 			r.ids = append(r.ids, made.ID)
 			r.projects = append(r.projects, project)
 		}
 		if needsRehearsal {
-			rehearsed = append(rehearsed, app.Deploy{Project: project, Number: made.Number})
+			rehearsed = append(rehearsed, app.Release{Project: project, Number: made.Number})
 		}
 	}
 
@@ -136,7 +136,7 @@ func (r *release) keepLease(ctx context.Context) {
 	for _, id := range r.ids {
 		go func() {
 			for backoff.Sleep(ctx, app.ReleaseLease/6) {
-				err := r.Brain.ReportRelease(ctx, id, app.ReleaseReport{Progress: app.ReleaseWorking})
+				err := r.Brain.ReportRelease(ctx, id, app.ReleaseReport{Progress: app.ReportedWorking})
 				if errors.Is(err, app.ErrConflict) { // end notices any other loss of the lease
 					r.reservation.Revoke(err)
 				}
@@ -149,13 +149,13 @@ func (r *release) keepLease(ctx context.Context) {
 func (r *release) progressAfter(ctx context.Context, err error) app.ReleaseProgress {
 	switch {
 	case err != nil && ctx.Err() != nil:
-		return app.ReleaseAbandoned
+		return app.ReportedAbandoned
 	case err != nil:
-		return app.ReleaseFailed
+		return app.ReportedFailed
 	case r.NoWait:
-		return app.ReleaseSent
+		return app.ReportedSent
 	}
-	return app.ReleaseSucceeded
+	return app.ReportedSucceeded
 }
 
 // end reports the outcome, and returns the command's error. After a failure, it waits until the brain has undone the
@@ -173,9 +173,9 @@ func (r *release) end(ctx context.Context, progress app.ReleaseProgress, err err
 			err = apply.Fail(apply.Failed, refusal)
 		case refusal != nil && err == nil:
 			r.Progress.Warn("the brain doesn't know yet that the release is complete: %v", refusal)
-		case refusal == nil && progress == app.ReleaseFailed:
+		case refusal == nil && progress == app.ReportedFailed:
 			r.awaitUndo(ctx, id, 0, err)
-		case refusal == nil && progress == app.ReleaseAbandoned:
+		case refusal == nil && progress == app.ReportedAbandoned:
 			r.Progress.Info("\nThe brain finishes or undoes the release: '%s release show %s' says which.", r.ProgramName(), id)
 		}
 	}
@@ -184,7 +184,7 @@ func (r *release) end(ctx context.Context, progress app.ReleaseProgress, err err
 
 // newReport returns the last report about steps that have ended with err.
 func newReport(progress app.ReleaseProgress, err error) app.ReleaseReport {
-	if progress == app.ReleaseFailed {
+	if progress == app.ReportedFailed {
 		return app.ReleaseReport{Progress: progress, Error: apply.FailureText(err)}
 	}
 	return app.ReleaseReport{Progress: progress}
@@ -209,7 +209,7 @@ func (r *release) report(ctx context.Context, id string, report app.ReleaseRepor
 
 // awaitUndo shows how the brain undoes a release that has failed with err. The output before offset was shown already.
 func (r *release) awaitUndo(ctx context.Context, id string, offset int64, err error) {
-	_, lost := r.Brain.FollowDeployFrom(ctx, id, offset, func(text string) {
+	_, lost := r.Brain.FollowReleaseFrom(ctx, id, offset, func(text string) {
 		apply.DropPromises(err)
 		apply.Relay(r.Progress, text)
 	})

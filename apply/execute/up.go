@@ -51,8 +51,8 @@ func (c *convergence) up(ctx context.Context) (o outcome) {
 
 	o.progress = c.release.progressAfter(ctx, o.err)
 	needsUndo := len(c.job.Conversions) > 0 && (!o.ran || errors.Is(context.Cause(ctx), client.ErrDetached)) // which starts the services
-	if o.progress == app.ReleaseAbandoned && c.job.Attached && !needsUndo {
-		o.progress = app.ReleaseStopped
+	if o.progress == app.ReportedAbandoned && c.job.Attached && !needsUndo {
+		o.progress = app.ReportedStopped
 	}
 	return o
 }

@@ -226,7 +226,7 @@ func formerProject(d *source.Files, live map[string]app.App) (former string) {
 func NewStep(spec manifest.Spec, live map[string]app.App, set string) (Step, error) {
 	want := spec.App
 	have, there := live[want.Name]
-	if have.IsService() {
+	if have.IsDatabase() {
 		return Step{}, app.ServiceNameTaken(want.Name)
 	}
 	if there && have.ApplySet != "" && set != "" && have.ApplySet != set {

@@ -98,7 +98,7 @@ func TestVariablesKeepTheRestartPolicyOfTheForeground(t *testing.T) {
 func TestVariablesSayHowToRebuild(t *testing.T) {
 	const file = "services: {web: {build: {dockerfile_inline: FROM web, args: ['A=${A:-}']}}}"
 	d, apps := planOn(t, loadCompose(t, t.TempDir(), file), nil, Options{})
-	for trigger, want := range map[app.DeployTrigger]string{
+	for trigger, want := range map[app.ReleaseTrigger]string{
 		app.TriggerGit:   "'ltc repository sync shop --force'",
 		app.TriggerPush:  "--allow-empty",
 		app.TriggerUp:    "up -d --build",

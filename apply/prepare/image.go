@@ -48,7 +48,7 @@ func GivenImages(ctx context.Context, e *apply.Env, project string, images sourc
 
 	var apps []app.App
 	for _, s := range state.Apps {
-		if a := s.App; app.ProjectOf(a.Name) == project && a.Image != "" && !a.IsService() && !a.Origin.OneOff {
+		if a := s.App; app.ProjectOf(a.Name) == project && a.Image != "" && !a.IsDatabase() && !a.Origin.OneOff {
 			apps = append(apps, a)
 		}
 	}

@@ -204,7 +204,7 @@ func confirmDirectory(e *apply.Env, f *source.Files, live map[string]app.App) er
 // their sandbox, which means nothing to the user.
 func describeOrigin(appliedFrom string) string {
 	trigger, _, _ := strings.Cut(appliedFrom, ":/repository/")
-	switch app.DeployTrigger(trigger) {
+	switch app.ReleaseTrigger(trigger) {
 	case app.TriggerPush:
 		return "an upload or a git push"
 	case app.TriggerGit:

@@ -167,7 +167,7 @@ func composeError(files []compose.File, err error) error {
 func (src *Source) composeEnv() map[string]string {
 	env := map[string]string{}
 	maps.Copy(env, src.Env)
-	if src.Project != "" && src.Project != app.DefaultProject && src.again == nil {
+	if src.Project != "" && src.Project != app.DefaultProject && src.stored == nil {
 		env["COMPOSE_PROJECT_NAME"] = src.Project
 	}
 	return env

@@ -58,7 +58,7 @@ func (f *Files) ValuesInFork(p app.Project, vars app.ProjectVariables) (ForkValu
 
 // ApplyTo returns a with the fork's values in its environment and command.
 func (v ForkValues) ApplyTo(a app.App) app.App {
-	if a.IsService() { // its password is in its data
+	if a.IsDatabase() { // its password is in its data
 		return a
 	}
 

@@ -81,7 +81,7 @@ type Source struct {
 	Variables func(ctx context.Context, project string) (app.ProjectVariables, error)
 
 	reader *safefs.Reader // opens all files; see confine
-	again  *storedLoad    // set by LoadStored
+	stored *storedLoad    // set by LoadStored
 }
 
 // Files holds the apps, secrets and log drains described in a set of files.
@@ -116,7 +116,7 @@ type Files struct {
 func (d *Files) Reader() *safefs.Reader { return d.Source.reader }
 
 // IsStored reports whether the files come from LoadStored.
-func (d *Files) IsStored() bool { return d.Source.again != nil }
+func (d *Files) IsStored() bool { return d.Source.stored != nil }
 
 // Load reads and validates the files of src. Even with an error, the result has the warnings and notes so far.
 func Load(ctx context.Context, src Source) (*Files, error) {
@@ -372,7 +372,7 @@ func sourceFiles(files ...compose.File) (all []manifest.LocalFile) {
 // addSpecs adds apps whose files are in dir, after warning about any file outside dir that the apps need or that local
 // lists. A user who applies somebody else's project must notice if the project uploads ~/.ssh.
 func (d *Files) addSpecs(specs []manifest.Spec, dir string, local []manifest.LocalFile) error {
-	if d.Source.again != nil {
+	if d.Source.stored != nil {
 		return d.addStoredSpecs(specs, dir)
 	}
 

@@ -38,7 +38,7 @@ func LoadStored(
 		SkipUnsupported: source.SkipUnsupported,
 		Variables:       FixedVariables(vars),
 		reader:          &safefs.Reader{},
-		again:           &storedLoad{source, apply.LiveApps(apps), map[string]bool{}},
+		stored:          &storedLoad{source, apply.LiveApps(apps), map[string]bool{}},
 	})
 
 	for _, part := range source.Parts {
@@ -87,25 +87,25 @@ func needsFiles(what string) error {
 
 // addStoredSpecs is addSpecs for LoadStored.
 func (d *Files) addStoredSpecs(specs []manifest.Spec, dir string) error {
-	again := d.Source.again
+	stored := d.Source.stored
 	for _, s := range specs {
-		have, exists := again.live[s.App.Name]
+		have, exists := stored.live[s.App.Name]
 		if !exists || app.ProjectOf(have.Name) != d.Source.Project {
 			continue
 		}
 
-		before := again.source.Apps[have.Name]
+		before := stored.source.Apps[have.Name]
 		now := inputsOf(s, dir)
 		if now.Mounts != before.Mounts || !takeMounts(&s.App, have) {
 			return needsFiles("what " + have.Name + " mounts")
 		}
 		if now.Build != before.Build {
-			d.Warnings = append(d.Warnings, NotRebuilt(have.Name, again.source.Author.Trigger))
+			d.Warnings = append(d.Warnings, NotRebuilt(have.Name, stored.source.Author.Trigger))
 		}
 		if now.Image != before.Image {
-			again.newImage[have.Name] = true
+			stored.newImage[have.Name] = true
 			before.Image = now.Image
-			again.source.Apps[have.Name] = before
+			stored.source.Apps[have.Name] = before
 		}
 
 		if s.ImpliedRestart && have.LastDeclared().Restart == app.RestartNever { // set by an 'up' in the foreground
@@ -123,7 +123,7 @@ func (d *Files) addStoredSpecs(specs []manifest.Spec, dir string) error {
 		if have.LastDeclared().PlacementRules.Cell != "" { // after a rollback, the source may be older than a conversion
 			s.App.PlacementRules.Cell = cmp.Or(s.App.PlacementRules.Cell, before.Cell)
 		}
-		s.DependsOn = slices.DeleteFunc(s.DependsOn, func(o manifest.Dependency) bool { return again.live[o.App].Name == "" })
+		s.DependsOn = slices.DeleteFunc(s.DependsOn, func(o manifest.Dependency) bool { return stored.live[o.App].Name == "" })
 		if err := d.Uploads.Pack(&s.App, dir); err != nil { // configs whose text is in the file
 			return fmt.Errorf("%s: %w", have.Name, err)
 		}
@@ -133,7 +133,7 @@ func (d *Files) addStoredSpecs(specs []manifest.Spec, dir string) error {
 }
 
 // NotRebuilt says how new values reach the build of an app. trigger is how its source came to the brain.
-func NotRebuilt(name string, trigger app.DeployTrigger) string {
+func NotRebuilt(name string, trigger app.ReleaseTrigger) string {
 	how := "deploy its files again"
 	switch trigger {
 	case app.TriggerGit:
@@ -192,10 +192,10 @@ func takeMounts(a *app.App, have app.App) bool {
 // KeepsCurrentImage reports whether an app of a stored source names the image that it has. It then keeps that image, even
 // if a pull or a build has moved the tag since.
 func (f *Files) KeepsCurrentImage(a app.App) bool {
-	if f.Source.again == nil {
+	if f.Source.stored == nil {
 		return false
 	}
-	have := f.Source.again.live[a.Name]
+	have := f.Source.stored.live[a.Name]
 	isNamedAfter := func(project string, a app.App) bool { return a.ComposeImage() == fork.BuiltImage(project, a) }
 	isRenamed := f.Compose.Files != nil && isNamedAfter(f.Compose.Files.Name, a) && isNamedAfter(f.Source.Project, have) // in a fork
 	return isRenamed || have.ComposeImage() == a.ComposeImage()
@@ -212,10 +212,10 @@ func (f *Files) ImageTags(a, have app.App, state apply.State) map[api.TagName]ap
 
 // StoredInputs returns what the source of LoadStored has recorded about an app, and whether the variables now choose another image.
 func (f *Files) StoredInputs(name string) (inputs app.AppInputs, hasNewImage bool) {
-	return f.Source.again.source.Apps[name], f.Source.again.newImage[name]
+	return f.Source.stored.source.Apps[name], f.Source.stored.newImage[name]
 }
 
 // KeepsLogDrains reports whether the files come from LoadStored, and describe the same log drains as before.
 func (f *Files) KeepsLogDrains() bool {
-	return f.IsStored() && f.Source.again.source.LogDrains == DigestOf(f.LogDrains)
+	return f.IsStored() && f.Source.stored.source.LogDrains == DigestOf(f.LogDrains)
 }

@@ -38,8 +38,8 @@ func (f *Files) ReleaseSource(editions map[string]string, skipped []string, isPa
 		s.Home = storedPath(home)
 	}
 
-	if again := f.Source.again; again != nil {
-		s = again.source
+	if stored := f.Source.stored; stored != nil {
+		s = stored.source
 	}
 	for _, v := range f.variables {
 		s.Variables = slices.Concat(s.Variables, v.use.Names)

@@ -46,7 +46,7 @@ func (src *Source) variablesOf(ctx context.Context, project string) (app.Project
 }
 
 // IsOnBrain reports whether the files are loaded on the brain, rather than on the user's machine.
-func (src *Source) IsOnBrain() bool { return src.Repository != "" || src.again != nil }
+func (src *Source) IsOnBrain() bool { return src.Repository != "" || src.stored != nil }
 
 // storedFor returns the stored values for Compose files. A local deploy can see its own shell and files, so it gets
 // nothing that was remembered in the same place.
@@ -62,7 +62,7 @@ func (src *Source) storedFor(ctx context.Context, dir string, files []compose.Fi
 	}
 
 	v.before, v.released = all.Remembered[set]
-	v.stored = compose.Stored{Own: all.Values, Removed: all.Removed, OnBrain: src.IsOnBrain(), Again: src.again != nil}
+	v.stored = compose.Stored{Own: all.Values, Removed: all.Removed, OnBrain: src.IsOnBrain(), FromStoredSource: src.stored != nil}
 	v.stored.Provided = all.Provided
 	for _, value := range v.before.Values {
 		if value.Name == "PWD" && value.File == "" && src.Repository != "" {
@@ -101,7 +101,7 @@ func (d *Files) loadProject(ctx context.Context, dir string, files []compose.Fil
 		d.Warnings = append(d.Warnings, fmt.Sprintf("your shell or env file overrides the project's value of %s; "+
 			"Git, the dashboard and 'ltc env' deploy the project's value", strings.Join(names, ", ")))
 	}
-	if names := namesOf(v.use.Recalled); len(names) > 0 && src.again == nil {
+	if names := namesOf(v.use.Recalled); len(names) > 0 && src.stored == nil {
 		d.Notes = append(d.Notes, fmt.Sprintf("remembered from the deploy in %s: %s", v.use.Recalled[0].From, strings.Join(names, ", ")))
 	}
 	return p, nil
@@ -189,7 +189,7 @@ func (f *Files) remembered(isPartial bool) *app.Remembered {
 func (v loadedVariables) valuesToRemember(isPartial bool) []app.Variable {
 	values := slices.Clone(v.before.Values)
 	switch {
-	case v.stored.Again:
+	case v.stored.FromStoredSource:
 		return values
 	case v.stored.OnBrain:
 		return slices.DeleteFunc(values, func(old app.Variable) bool { return slices.ContainsFunc(v.use.Committed, old.IsLike) })

@@ -36,7 +36,7 @@ func oomScore(as *wire.Assignment, img cells.Image) int {
 		return forkOOMScore
 	case a.OOMScoreAdj != 0, as.Task != nil:
 		return a.OOMScoreAdj
-	case a.IsService():
+	case a.IsDatabase():
 		return serviceOOMScore
 	case hasDatabasePort && keepsData:
 		return databaseOOMScore

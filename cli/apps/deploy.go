@@ -112,7 +112,7 @@ func (d *deployCmd) run(ctx context.Context, dir string) error {
 }
 
 // warnOfStopped says so if a release's apps don't run, because they were stopped before.
-func (d *deployCmd) warnOfStopped(ctx context.Context, release app.Deploy) {
+func (d *deployCmd) warnOfStopped(ctx context.Context, release app.Release) {
 	apps, _ := d.brain.Apps(ctx) // the deploy has succeeded anyway
 	for _, s := range apps {
 		if s.App.Stopped && s.App.ApplySet == release.Name && app.ProjectOf(s.App.Name) == release.Project {
@@ -224,7 +224,7 @@ func (d *deployCmd) confirmName(ctx context.Context, dir, name, project string) 
 	for _, s := range apps {
 		short, in := app.SplitName(s.App.Name)
 		isTarget := in == project || (project == "" && (in == name || in == app.DefaultProject))
-		isAffected := short == name || s.App.ApplySet == name || (in == name && !s.App.IsService())
+		isAffected := short == name || s.App.ApplySet == name || (in == name && !s.App.IsDatabase())
 		isFromCI := !remembers && strings.HasPrefix(s.App.AppliedFrom, string(app.TriggerPush)+":") && s.App.ApplySet == name
 		if isTarget && isAffected && !isFromCI && !strings.HasSuffix(s.App.AppliedFrom, ":"+dir) {
 			replaced = append(replaced, s.App.Name)
@@ -242,12 +242,12 @@ func (d *deployCmd) confirmName(ctx context.Context, dir, name, project string) 
 	}
 }
 
-func (d *deployCmd) upload(ctx context.Context, tree *source.WorkTree, r api.DeployUpload) (app.Deploy, error) {
+func (d *deployCmd) upload(ctx context.Context, tree *source.WorkTree, r api.DeployUpload) (app.Release, error) {
 	projects, err := d.brain.Projects(ctx)
 	project, _, _ := strings.Cut(r.Name, "/")
 	withheld, refusal := tree.WithholdParentsData(projects, project)
 	if err := cmp.Or(err, refusal); err != nil {
-		return app.Deploy{}, err
+		return app.Release{}, err
 	}
 	for _, name := range withheld {
 		d.st.Info("note: ./%s isn't uploaded, because it has the data of the fork's parent", name)
@@ -281,15 +281,15 @@ func (d *deployCmd) remember(dir, name, project string) {
 }
 
 // follow prints the output of a release, and fails if the release does. As with 'git push', Ctrl-C cancels it.
-func (d *deployCmd) follow(ctx context.Context, begun app.Deploy) (app.Deploy, error) {
+func (d *deployCmd) follow(ctx context.Context, begun app.Release) (app.Release, error) {
 	progress := d.st.Engine(d.brain).Progress
-	release, err := d.brain.FollowDeploy(ctx, begun.ID, func(text string) { apply.Relay(progress, text) })
+	release, err := d.brain.FollowRelease(ctx, begun.ID, func(text string) { apply.Relay(progress, text) })
 	cancelIfInterrupted(ctx, d.st, d.brain, begun)
 
 	switch {
 	case err != nil:
 		return begun, err
-	case release.State != app.DeploySucceeded:
+	case release.State != app.ReleaseSucceeded:
 		return release, cmdutil.Fail(cmdutil.ExitCommand, errors.New(release.Error))
 	}
 	return release, nil

@@ -204,16 +204,16 @@ func warnOfNamesake(ctx context.Context, st *cmdutil.Streams, c *client.Client, 
 }
 
 // followVariables prints the output of the releases for a change of variables, and fails if one of them does.
-func followVariables(ctx context.Context, st *cmdutil.Streams, c *client.Client, releases []app.Deploy) error {
+func followVariables(ctx context.Context, st *cmdutil.Streams, c *client.Client, releases []app.Release) error {
 	progress := st.Engine(c).Progress
 	var failed []error
 	for i, d := range releases {
-		d, err := c.FollowDeploy(ctx, d.ID, func(text string) { apply.Relay(progress, text) })
+		d, err := c.FollowRelease(ctx, d.ID, func(text string) { apply.Relay(progress, text) })
 		if err != nil {
 			cancelIfInterrupted(ctx, st, c, releases[i:]...)
 			return err
 		}
-		if d.State != app.DeploySucceeded {
+		if d.State != app.ReleaseSucceeded {
 			failed = append(failed, errors.New(d.Error))
 		}
 	}

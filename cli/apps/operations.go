@@ -184,7 +184,7 @@ func followOperation(ctx context.Context, st *cmdutil.Streams, c *client.Client,
 
 // followRelease is followOperation for one that makes a release, which has the output.
 func followRelease(ctx context.Context, progress apply.Progress, c *client.Client, id string) (app.Operation, error) {
-	d, err := c.FollowDeploy(ctx, id, func(text string) { apply.Relay(progress, text) })
+	d, err := c.FollowRelease(ctx, id, func(text string) { apply.Relay(progress, text) })
 	if errors.Is(err, app.ErrForbidden) { // viewers don't get the output
 		return c.FollowOperation(ctx, id, func(app.Operation) {})
 	}
@@ -195,7 +195,7 @@ func followRelease(ctx context.Context, progress apply.Progress, c *client.Clien
 }
 
 // cancelIfInterrupted cancels releases if the user has pressed Ctrl-C, and says what that has left.
-func cancelIfInterrupted(ctx context.Context, st *cmdutil.Streams, c *client.Client, releases ...app.Deploy) {
+func cancelIfInterrupted(ctx context.Context, st *cmdutil.Streams, c *client.Client, releases ...app.Release) {
 	if !client.IsInterrupted(ctx) {
 		return
 	}
@@ -204,7 +204,7 @@ func cancelIfInterrupted(ctx context.Context, st *cmdutil.Streams, c *client.Cli
 
 	st.Info("\nCancelling…")
 	for _, d := range slices.Backward(releases) { // or the later ones would begin meanwhile
-		if err := c.CancelDeploy(ctx, d.ID); err != nil && !errors.Is(err, app.ErrConflict) {
+		if err := c.CancelRelease(ctx, d.ID); err != nil && !errors.Is(err, app.ErrConflict) {
 			st.Warn("can't cancel release %d: %v", d.Number, err)
 		}
 	}

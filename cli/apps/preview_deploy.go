@@ -91,7 +91,7 @@ func (d *previewDeployCmd) deploy(ctx context.Context, project string, tree *sou
 		return cmdutil.Fail(cmdutil.ExitCommand, errors.New(f.Error))
 	}
 
-	var release app.Deploy
+	var release app.Release
 	d.request.Name = p.Fork + "/" + p.Set
 	if tree != nil {
 		release, err = d.upload(ctx, tree, d.request)

@@ -64,7 +64,7 @@ func (p *progress) Update(s app.Status) {
 			continue // a new instance gets a cell at once; stopping instances belong to an earlier app of that name
 		}
 
-		if s.App.IsService() && in.AwaitsReadiness() && in.Crashes == 0 {
+		if s.App.IsDatabase() && in.AwaitsReadiness() && in.Crashes == 0 {
 			continue // a database is expected to fail its check while it starts
 		}
 
@@ -126,7 +126,7 @@ func listensElsewhere(in app.Instance) bool {
 
 // Log prints a log line of the app.
 func (p *progress) Log(l app.LogLine) {
-	if !p.latest.App.IsService() { // a database prints pages at each start, and an error has the last lines anyway
+	if !p.latest.App.IsDatabase() { // a database prints pages at each start, and an error has the last lines anyway
 		p.println(logText(p.Screen, l))
 	}
 }

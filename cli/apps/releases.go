@@ -42,7 +42,7 @@ address of the remote. To deploy each new commit of a branch, use '` + st.Progra
 			if err != nil {
 				return fmt.Errorf("cancel the release: %w", err)
 			}
-			if err := c.CancelDeploy(ctx, id); err != nil {
+			if err := c.CancelRelease(ctx, id); err != nil {
 				return fmt.Errorf("cancel the release: %w", err)
 			}
 			st.Success(id, "The release is being cancelled.")
@@ -64,33 +64,33 @@ func newReleaseList(st *cmdutil.Streams) *cobra.Command {
 
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		all, err := c.Deploys(ctx)
+		all, err := c.Releases(ctx)
 		if err != nil {
 			return fmt.Errorf("list the releases: %w", err)
 		}
 
 		none := "No releases."
 		if len(args) == 0 {
-			all = cmdutil.InCurrentProject(st, all, func(d app.Deploy) string { return app.JoinName(d.Name, d.Project) })
+			all = cmdutil.InCurrentProject(st, all, func(d app.Release) string { return app.JoinName(d.Name, d.Project) })
 		} else {
-			all = slices.DeleteFunc(all, func(d app.Deploy) bool { return !slices.Contains(d.Apps, args[0]) })
+			all = slices.DeleteFunc(all, func(d app.Release) bool { return !slices.Contains(d.Apps, args[0]) })
 			none = "No release has changed " + args[0] + ". '" + st.Program + " app revisions " + args[0] + "' lists all of its versions."
 		}
-		return cmdutil.PrintList(st, *out, all, func(d app.Deploy) string { return d.ID }, releasesTable, none)
+		return cmdutil.PrintList(st, *out, all, func(d app.Release) string { return d.ID }, releasesTable, none)
 	})
 	return cmd
 }
 
-func releasesTable(all []app.Deploy) *cmdutil.Table {
+func releasesTable(all []app.Release) *cmdutil.Table {
 	var t cmdutil.Table
 	t.Header("Project", "Release", "State", "When", "Took", "By", "What")
 	for _, d := range all {
 		state := cmdutil.Styled(string(d.State), cmdutil.Yellow)
 		took := "-"
 		switch d.State {
-		case app.DeploySucceeded:
+		case app.ReleaseSucceeded:
 			state.Style = cmdutil.Green
-		case app.DeployFailed:
+		case app.ReleaseFailed:
 			state.Style = cmdutil.Red
 		}
 
@@ -109,7 +109,7 @@ func releasesTable(all []app.Deploy) *cmdutil.Table {
 }
 
 // describeRelease says in a few words what a release has deployed.
-func describeRelease(d app.Deploy) string {
+func describeRelease(d app.Release) string {
 	text := strings.TrimSpace(app.ShortCommit(d.Commit) + " " + d.Subject)
 	switch {
 	case d.RollbackTo != 0:
@@ -132,9 +132,9 @@ func findRelease(ctx context.Context, st *cmdutil.Streams, c *client.Client, arg
 		return args[0], nil
 	}
 
-	all, err := c.Deploys(ctx)
+	all, err := c.Releases(ctx)
 	isListed := st.ListFilter()
-	all = slices.DeleteFunc(all, func(d app.Deploy) bool {
+	all = slices.DeleteFunc(all, func(d app.Release) bool {
 		return !isListed(app.JoinName(d.Name, d.Project)) || (len(args) > 0 && strconv.Itoa(d.Number) != args[0])
 	})
 	switch {
@@ -167,17 +167,17 @@ is the newest release. The command fails if the release failed.`,
 
 		var kept strings.Builder
 		to := map[bool]io.Writer{true: st.Out, false: &kept}[*out == cmdutil.AsTable]
-		d, err := c.FollowDeploy(ctx, id, func(text string) { io.WriteString(to, text) })
+		d, err := c.FollowRelease(ctx, id, func(text string) { io.WriteString(to, text) })
 		if err == nil && *out != cmdutil.AsTable {
 			err = out.Encode(st.Out, struct {
-				app.Deploy
+				app.Release
 				Output string `json:"output"`
 			}{d, kept.String()})
 		}
 		if err == nil && *out == cmdutil.AsTable && d.Number != 0 {
 			st.Info("Release %d of %s, by %s (%s), %s: %s", d.Number, d.Project, d.User, d.Trigger, d.State, cmdutil.OrDash(describeRelease(d)))
 		}
-		if err == nil && d.State != app.DeploySucceeded {
+		if err == nil && d.State != app.ReleaseSucceeded {
 			err = &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: errors.New(d.Error)}
 		}
 		return err

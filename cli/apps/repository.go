@@ -249,7 +249,7 @@ func awaitRepository(
 		switch {
 		case r.Deploy != "" && r.Deploy != shown:
 			shown = r.Deploy
-			d, err := c.FollowDeploy(ctx, shown, func(text string) { fmt.Fprint(st.InfoOutput(), text) })
+			d, err := c.FollowRelease(ctx, shown, func(text string) { fmt.Fprint(st.InfoOutput(), text) })
 			if err != nil {
 				return r, cmp.Or(context.Cause(ctx), err)
 			}

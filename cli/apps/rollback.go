@@ -138,7 +138,7 @@ func rollBackProject(cmd *cobra.Command, st *cmdutil.Streams, r app.ProjectRollb
 	progress := fmt.Sprintf("'%s release show %s' shows the progress", st.Program, d.ID)
 	if !e.NoWait {
 		begun := d
-		d, err = b.FollowDeploy(ctx, d.ID, func(text string) {
+		d, err = b.FollowRelease(ctx, d.ID, func(text string) {
 			for line := range strings.Lines(text) {
 				st.Info("%s", strings.TrimSpace(line))
 			}
@@ -149,7 +149,7 @@ func rollBackProject(cmd *cobra.Command, st *cmdutil.Streams, r app.ProjectRollb
 	switch {
 	case err != nil:
 		return fmt.Errorf("wait for the rollback: %w; %s", err, progress)
-	case d.Ended() && d.State != app.DeploySucceeded:
+	case d.Ended() && d.State != app.ReleaseSucceeded:
 		return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: errors.New(d.Error)}
 	case out != cmdutil.AsTable:
 		return out.Encode(st.Out, d)

@@ -56,7 +56,7 @@ func servicesTable(all []app.Service) *cmdutil.Table {
 		if s.App != "" {
 			target = fmt.Sprintf("%s:%d", s.App, s.Port)
 		}
-		server := cmp.Or(s.Server, &app.ServiceServer{})
+		server := cmp.Or(s.Server, &app.Database{})
 		t.Row(cmdutil.Styled(s.Name, cmdutil.Bold), cmdutil.OrDash(target), cmdutil.OrDash(server.Image), cmdutil.OrDash(server.State),
 			cmdutil.LocalTime(s.ChangedAt), cmdutil.OrDash(strings.Join(s.UsedBy, ", ")))
 	}

@@ -43,9 +43,9 @@ func serviceFromApp(ctx context.Context, c *client.Client, clientName, service s
 	if !errors.Is(missing, app.ErrNotFound) {
 		return missing
 	}
-	if s, err := c.App(ctx, clientName); err != nil || s.App.IsService() {
+	if s, err := c.App(ctx, clientName); err != nil || s.App.IsDatabase() {
 		s.App.Bind(app.ServiceBinding{Service: service})
-		return cmp.Or(s.App.CheckService(), missing)
+		return cmp.Or(s.App.CheckDatabase(), missing)
 	}
 
 	_, err := c.SetService(ctx, full, app.ServiceSpec{App: service})

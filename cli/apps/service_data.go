@@ -288,7 +288,7 @@ free one if that is in use. 'service show --show-credentials' prints the passwor
 			return err
 		}
 
-		if db.App.IsService() {
+		if db.App.IsDatabase() {
 			st.Info("'%s service show %s --show-credentials' prints the password. Press Ctrl-C to close the tunnel.", st.Program, db.name)
 		}
 		err = run()

@@ -53,8 +53,8 @@ func (f *databaseFlags) create(cmd *cobra.Command, st *cmdutil.Streams, name, te
 
 	ctx := cmd.Context()
 	volumes, _ := c.Volumes(ctx) // only for a note
-	r := api.ServiceRequest{Template: template, Image: cmp.Or(f.image, version), Tags: tags, MemoryMB: int(f.memory)}
-	s, err := c.CreateService(ctx, name, r)
+	r := api.DatabaseRequest{Template: template, Image: cmp.Or(f.image, version), Tags: tags, MemoryMB: int(f.memory)}
+	s, err := c.CreateDatabase(ctx, name, r)
 	if err != nil {
 		return fmt.Errorf("create the database %s: %w", name, err)
 	}
@@ -94,11 +94,11 @@ func newServiceTemplates(st *cmdutil.Streams) *cobra.Command {
 		Short:   "List the databases that Lattice can create",
 		Example: st.Program + " service templates",
 	}
-	return cmdutil.ListCommand(st, cmd, cmdutil.List[app.ServiceTemplate]{
+	return cmdutil.ListCommand(st, cmd, cmdutil.List[app.DatabaseTemplate]{
 		Items: "templates",
-		Fetch: (*client.Client).ServiceTemplates,
-		Name:  func(t app.ServiceTemplate) string { return t.Name },
-		Table: func(all []app.ServiceTemplate) *cmdutil.Table {
+		Fetch: (*client.Client).DatabaseTemplates,
+		Name:  func(t app.DatabaseTemplate) string { return t.Name },
+		Table: func(all []app.DatabaseTemplate) *cmdutil.Table {
 			var t cmdutil.Table
 			t.Header("Template", "Image", "Description")
 			for _, template := range all {
@@ -231,8 +231,8 @@ fails or is interrupted, the old version runs again.`,
 		Example: st.Program + " service upgrade db 18\n" + st.Program + " service upgrade db pgvector/pgvector:pg18",
 		Args:    cmdutil.RangeArgs(2, 2, "SERVICE, and a VERSION such as 18 or an IMAGE"),
 	}
-	return versionCommand(st, cmd, func(ctx context.Context, c *client.Client, args []string, step func(string)) (app.ServiceServer, error) {
-		return c.UpgradeService(ctx, args[0], args[1], step)
+	return versionCommand(st, cmd, func(ctx context.Context, c *client.Client, args []string, step func(string)) (app.Database, error) {
+		return c.UpgradeDatabase(ctx, args[0], args[1], step)
 	})
 }
 
@@ -245,13 +245,13 @@ stays in the newer volume, and a second rollback returns to that.`,
 		Example: st.Program + " service rollback db",
 		Args:    cmdutil.RangeArgs(1, 1, "SERVICE"),
 	}
-	return versionCommand(st, cmd, func(ctx context.Context, c *client.Client, args []string, step func(string)) (app.ServiceServer, error) {
+	return versionCommand(st, cmd, func(ctx context.Context, c *client.Client, args []string, step func(string)) (app.Database, error) {
 		st.Info("What %s has written since it changed its version stays in its current volume, and isn't carried over.", args[0])
-		return c.RollBackService(ctx, args[0], step)
+		return c.RollBackDatabase(ctx, args[0], step)
 	})
 }
 
-type versionChange func(ctx context.Context, c *client.Client, args []string, step func(string)) (app.ServiceServer, error)
+type versionChange func(ctx context.Context, c *client.Client, args []string, step func(string)) (app.Database, error)
 
 // versionCommand completes a command that gives a managed service another image and volume.
 func versionCommand(st *cmdutil.Streams, cmd *cobra.Command, change versionChange) *cobra.Command {

@@ -147,7 +147,7 @@ func warnOfLeftovers(ctx context.Context, st *cmdutil.Streams, c *client.Client,
 
 	apps, appsErr := c.Apps(ctx)
 	variables, variablesErr := c.Variables(ctx)
-	releases, releasesErr := c.Deploys(ctx)
+	releases, releasesErr := c.Releases(ctx)
 	if cmp.Or(appsErr, variablesErr, releasesErr) != nil {
 		return
 	}
@@ -155,7 +155,7 @@ func warnOfLeftovers(ctx context.Context, st *cmdutil.Streams, c *client.Client,
 	for _, project := range u.Projects {
 		hasApps := slices.ContainsFunc(apps, func(s app.Status) bool { return app.ProjectOf(s.App.Name) == project && s.App.Image != "" })
 		hasVariables := slices.ContainsFunc(variables, func(v app.Variable) bool { return v.Project == project && v.User != u.Name })
-		hasReleases := slices.ContainsFunc(releases, func(d app.Deploy) bool { return d.Project == project && d.User != u.Name })
+		hasReleases := slices.ContainsFunc(releases, func(d app.Release) bool { return d.Project == project && d.User != u.Name })
 		if !hasApps && (hasVariables || hasReleases) {
 			st.Warn("the project %s has no apps, but variables or releases of other users, which its editors can use: "+
 				"if they aren't meant for this team, 'ltc env purge %[1]s' deletes them", project)

@@ -150,10 +150,10 @@ func (d *detector) checkRollout(st app.Status) {
 	case r == nil || r.State == app.RolloutDone:
 	case r.State != app.RolloutFailed: // an earlier rollback is over when this one has succeeded
 		d.add(Condition{Alert: app.Alert{ID: "rollback/" + name}, Doubtful: true})
-	case !slices.ContainsFunc(d.Deploys, func(of app.Deploy) bool {
+	case !slices.ContainsFunc(d.Releases, func(of app.Release) bool {
 		during := of.CreatedAt.Before(r.StartedAt) && (!of.Ended() || of.EndedAt.After(r.StartedAt))
 		return of.Project == app.ProjectOf(name) && during &&
-			(!of.Ended() || (of.State != app.DeployInterrupted && slices.Contains(of.Apps, name)))
+			(!of.Ended() || (of.State != app.ReleaseInterrupted && slices.Contains(of.Apps, name)))
 	}):
 		c := about("rollback", name, app.AlertRollback, "the update of "+name+" was rolled back").once(r.EndedAt)
 		c.Cause = doctor.FailedUpdate(st.App)
@@ -201,16 +201,16 @@ func (d *detector) checkTasks() {
 // checkDeploys adds the deploys that have failed, until a later one succeeds.
 func (d *detector) checkDeploys() {
 	decided := map[string]bool{}
-	for _, of := range d.Deploys {
+	for _, of := range d.Releases {
 		id := of.Project + "/" + of.Name
 		isCommand := of.Trigger.IsLocal() || of.Trigger == app.TriggerVariables
-		wasSeen := of.State == app.DeployFailed && isCommand && !of.Unattended // by the user who ran the command
-		if decided[id] || wasSeen || (of.State != app.DeployFailed && of.State != app.DeploySucceeded) {
+		wasSeen := of.State == app.ReleaseFailed && isCommand && !of.Unattended // by the user who ran the command
+		if decided[id] || wasSeen || (of.State != app.ReleaseFailed && of.State != app.ReleaseSucceeded) {
 			continue
 		}
 
 		decided[id] = true
-		if of.State == app.DeploySucceeded {
+		if of.State == app.ReleaseSucceeded {
 			continue
 		}
 

@@ -22,7 +22,7 @@ func TestOnlyExplainTellsOfABrokenFork(t *testing.T) {
 			Instances: []app.Instance{{App: "web.staging", Cell: "a", State: app.Crashed, Crashes: 9, Reason: "exit code 1"}},
 		}},
 		Volumes:  []app.VolumeStatus{{Problem: "it's damaged"}},
-		Deploys:  []app.Deploy{{Project: "staging", State: app.DeployFailed, EndedAt: now}},
+		Releases: []app.Release{{Project: "staging", State: app.ReleaseFailed, EndedAt: now}},
 		Problems: []app.Problem{{What: "can't run a hook of staging", Apps: []string{"db.staging"}}, {What: "fails", Project: "staging"}},
 	}
 	in.Apps[0].App.CreatedAt = now.Add(-time.Hour)

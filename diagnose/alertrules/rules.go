@@ -40,7 +40,7 @@ type Input struct {
 	Apps     []app.Status
 	Tasks    []app.Task // the newest first
 	Volumes  []app.VolumeStatus
-	Deploys  []app.Deploy // the newest first
+	Releases []app.Release // the newest first
 	Problems []app.Problem
 	Findings map[string][]app.Finding // findings about each brain's machine, and for the leader also the cluster's certificates
 	Events   []app.Event              // the latest of the kind app.EventVolumeFailedOver
@@ -61,7 +61,7 @@ func (in Input) withoutForks() Input {
 	in.Volumes = doctor.Without(in.Volumes, in.Forks.HasVolume)
 	in.Problems = doctor.Without(in.Problems, in.Forks.HasProblem)
 	in.Tasks = doctor.Without(in.Tasks, func(t app.Task) bool { return in.Forks.Has(t.Name) })
-	in.Deploys = doctor.Without(in.Deploys, func(d app.Deploy) bool { return in.Forks[d.Project] })
+	in.Releases = doctor.Without(in.Releases, func(d app.Release) bool { return in.Forks[d.Project] })
 	return in
 }
 

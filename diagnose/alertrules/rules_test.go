@@ -51,9 +51,9 @@ func TestDetect(t *testing.T) {
 		}
 	}
 
-	deploy := func(state app.DeployState) func(*input) {
+	deploy := func(state app.ReleaseState) func(*input) {
 		return func(in *input) {
-			in.Deploys = append(in.Deploys, app.Deploy{ID: "d", Project: "shop", Name: "shop", State: state, Commit: "0123456789", Error: "no",
+			in.Releases = append(in.Releases, app.Release{ID: "d", Project: "shop", Name: "shop", State: state, Commit: "0123456789", Error: "no",
 				Apps: []string{"web.shop"}, CreatedAt: ago(time.Hour), EndedAt: now})
 		}
 	}
@@ -138,8 +138,8 @@ func TestDetect(t *testing.T) {
 		"cancelled task":       {changes{task(app.Task{EndedAt: now, Cancelled: true})}, "", ""},
 		"update":               {changes{rollout(app.RolloutRunning), instance(app.Instance{State: app.Running, Unready: true})}, "", ""},
 		"rollback":             {changes{rollout(app.RolloutFailed)}, "rollback", "it crashed"},
-		"rollback in a deploy": {changes{rollout(app.RolloutFailed), deploy(app.DeployFailed)}, "deploy-failed", "commit 0123456"},
-		"repaired deploy":      {changes{rollout(app.RolloutFailed), deploy(app.DeploySucceeded), deploy(app.DeployFailed)}, "", ""},
+		"rollback in a deploy": {changes{rollout(app.RolloutFailed), deploy(app.ReleaseFailed)}, "deploy-failed", "commit 0123456"},
+		"repaired deploy":      {changes{rollout(app.RolloutFailed), deploy(app.ReleaseSucceeded), deploy(app.ReleaseFailed)}, "", ""},
 	} {
 		in := healthy()
 		for _, change := range c.changes {

@@ -65,7 +65,7 @@ func (s *Set) Export(ctx context.Context, who app.Principal, r app.TemplateReque
 }
 
 func (s *Set) wasDeployed(t app.TemplateDetails) bool {
-	return slices.ContainsFunc(s.cfg.Deploys.Deploys(t.Project), func(d app.Deploy) bool { return d.Subject == subjectOf(t) })
+	return slices.ContainsFunc(s.cfg.Deploys.Releases(t.Project), func(d app.Release) bool { return d.Subject == subjectOf(t) })
 }
 
 // prepare makes all checks, and changes nothing.
@@ -195,7 +195,7 @@ func newVariables(project string, stored app.ProjectVariables, values map[string
 
 // checkUnused returns an ErrConflict if a template could replace something in its project, or start on another app's data.
 func (s *Set) checkUnused(t app.TemplateDetails) error {
-	releases := s.cfg.Deploys.Deploys(t.Project)
+	releases := s.cfg.Deploys.Releases(t.Project)
 	_, noRepository := s.cfg.Repositories.Repository(t.Project)
 	hasApps := slices.ContainsFunc(s.cfg.Scheduler.Statuses(), func(s app.Status) bool { return app.ProjectOf(s.App.Name) == t.Project })
 	hasVolumes := s.hasVolumes(t.Project)
@@ -205,7 +205,7 @@ func (s *Set) checkUnused(t app.TemplateDetails) error {
 	switch {
 	case t.Project == app.DefaultProject:
 		reason = "is shared by all apps without a project"
-	case slices.ContainsFunc(releases, func(d app.Deploy) bool { return !d.Ended() }):
+	case slices.ContainsFunc(releases, func(d app.Release) bool { return !d.Ended() }):
 		reason = "is being deployed"
 	case hasApps:
 		reason = "already has apps"

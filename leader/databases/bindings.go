@@ -8,14 +8,14 @@ import (
 	"lattice/apply/compose"
 )
 
-// A binding to a managed service outlasts its app, as a volume does. Otherwise an app that can't start without its
+// A binding to a managed database outlasts its app, as a volume does. Otherwise an app that can't start without its
 // database could never be deployed, and 'compose down' would undo the binding.
 type binding struct {
 	Name  string `json:"name,omitempty"` // as in app.ServiceBinding
 	Order int    `json:"order"`          // among the app's bindings, of which the first gets DATABASE_URL
 }
 
-// Remember implements server.Services.
+// Remember implements server.Databases.
 func (m *Manager) Remember(service, client string, bindingName *string) (wasBound bool, err error) {
 	err = m.records.Change(func(changes map[string]*record) error {
 		rec, exists := m.records.Get(service)
@@ -47,7 +47,7 @@ func (m *Manager) nextOrder(client string) (order int) {
 	return order
 }
 
-// WithBindings implements server.Services. A one-off container gets the bindings of its Compose service.
+// WithBindings implements server.Databases. A one-off container gets the bindings of its Compose service.
 func (m *Manager) WithBindings(a app.App) app.App {
 	client := a.Name
 	if a.Origin.OneOff {

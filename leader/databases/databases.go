@@ -45,7 +45,7 @@ type Config struct {
 	CheckEntry func(ctx context.Context, name string, a app.App) error
 }
 
-// A Manager implements server.Services, and is safe for concurrent use.
+// A Manager implements server.Databases, and is safe for concurrent use.
 type Manager struct {
 	cfg     Config
 	records *table.Table[record] // by the service's unique name
@@ -67,17 +67,17 @@ func Open(cfg Config) (*Manager, error) {
 	return m, nil
 }
 
-// Templates implements server.Services.
-func (m *Manager) Templates() (all []app.ServiceTemplate) {
+// Templates implements server.Databases.
+func (m *Manager) Templates() (all []app.DatabaseTemplate) {
 	for _, t := range database.Templates() {
-		all = append(all, t.ServiceTemplate)
+		all = append(all, t.DatabaseTemplate)
 	}
 	return all
 }
 
-// Create implements server.Services. It stores the record, the app and the credentials in that order, and completes an
+// Create implements server.Databases. It stores the record, the app and the credentials in that order, and completes an
 // earlier call that was interrupted.
-func (m *Manager) Create(ctx context.Context, name string, r api.ServiceRequest, check server.AppCheck) error {
+func (m *Manager) Create(ctx context.Context, name string, r api.DatabaseRequest, check server.AppCheck) error {
 	t, err := database.Find(r.Template)
 	if err != nil {
 		return err
@@ -111,7 +111,7 @@ func (m *Manager) Create(ctx context.Context, name string, r api.ServiceRequest,
 		return err
 	}
 
-	isNew := !now.App.IsService()
+	isNew := !now.App.IsDatabase()
 	if isNew {
 		if err := m.createApp(ctx, name, t, rec, r, check); err != nil {
 			return err
@@ -142,11 +142,11 @@ func (m *Manager) recordFor(name, displayName string, t *database.Template) (rec
 			"run 'ltc service remove NAME --delete-data' for those that you no longer need", maxRecords)
 	case rec.Template != t.Name:
 		rec = record{Template: t.Name}
-		rec.Versions = []version{{ServiceVersion: app.ServiceVersion{Volume: rec.freeVolume("data", volumes)}}}
+		rec.Versions = []version{{DatabaseVersion: app.DatabaseVersion{Volume: rec.freeVolume("data", volumes)}}}
 	}
 
 	if current := rec.Versions[0].Volume; volumes[current].ID == "" { // any version will do
-		rec = rec.withCurrent(version{ServiceVersion: app.ServiceVersion{Volume: current, Image: t.Image}})
+		rec = rec.withCurrent(version{DatabaseVersion: app.DatabaseVersion{Volume: current, Image: t.Image}})
 	}
 	rec.Variables, err = t.Generate(rec.Variables)
 	return rec, err
@@ -162,9 +162,9 @@ func (m *Manager) countRecords(project string) (n int) {
 }
 
 func (m *Manager) createApp(
-	ctx context.Context, name string, t *database.Template, rec record, r api.ServiceRequest, check server.AppCheck,
+	ctx context.Context, name string, t *database.Template, rec record, r api.DatabaseRequest, check server.AppCheck,
 ) error {
-	wanted := rec.Versions[0].ServiceVersion
+	wanted := rec.Versions[0].DatabaseVersion
 	wanted.Image = database.ChooseImage(wanted.Image, r.Image)
 	a, err := t.App(ctx, name, wanted, rec.Variables)
 	if err != nil {
@@ -220,7 +220,7 @@ func (m *Manager) majorOf(ctx context.Context, t *database.Template, a app.App) 
 	return t.Major(image), err
 }
 
-// Remove implements server.Services.
+// Remove implements server.Databases.
 func (m *Manager) Remove(ctx context.Context, name string, deleteData bool) error {
 	unlock, err := m.lock(name)
 	if err != nil {
@@ -237,7 +237,7 @@ func (m *Manager) Remove(ctx context.Context, name string, deleteData bool) erro
 	}
 
 	err = m.cfg.Secrets.RemoveSecret(ctx, app.ServiceSecret(name))
-	if isManaged := now.App.IsService() || isLeftOver; !isManaged || (err != nil && !errors.Is(err, app.ErrNotFound)) {
+	if isManaged := now.App.IsDatabase() || isLeftOver; !isManaged || (err != nil && !errors.Is(err, app.ErrNotFound)) {
 		return err
 	}
 
@@ -250,7 +250,7 @@ func (m *Manager) Remove(ctx context.Context, name string, deleteData bool) erro
 			return err
 		}
 	}
-	if now.App.IsService() {
+	if now.App.IsDatabase() {
 		if err := m.cfg.Scheduler.Remove(ctx, name, false); err != nil {
 			return err
 		}
@@ -284,10 +284,10 @@ func (m *Manager) deleteData(ctx context.Context, name string, rec record) error
 	return m.records.Delete(name)
 }
 
-// CheckUpdate returns an error if a user's update would separate a managed service from its data. next has its image
+// CheckUpdate returns an error if a user's update would separate a managed database from its data. next has its image
 // pinned, unless that is unchanged.
 func (m *Manager) CheckUpdate(ctx context.Context, now, next app.App) error {
-	if !now.IsService() {
+	if !now.IsDatabase() {
 		return nil
 	}
 
@@ -315,14 +315,14 @@ func (m *Manager) CheckUpdate(ctx context.Context, now, next app.App) error {
 	return err
 }
 
-// Server implements server.Services.
-func (m *Manager) Server(name string) *app.ServiceServer {
+// Server implements server.Databases.
+func (m *Manager) Server(name string) *app.Database {
 	s, err := m.load(name)
 	if err != nil {
 		return nil
 	}
 
-	server := &app.ServiceServer{ServiceVersion: s.Versions[0].ServiceVersion, State: s.status.ServerState()}
+	server := &app.Database{DatabaseVersion: s.Versions[0].DatabaseVersion, State: s.status.ServerState()}
 	if s.Change != nil {
 		server.State = "upgrading"
 	}
@@ -333,13 +333,13 @@ func (m *Manager) Server(name string) *app.ServiceServer {
 	}
 	if len(s.Versions) > 1 {
 		for _, v := range s.kept(m.volumesOf(name)) {
-			server.Kept = append(server.Kept, v.ServiceVersion)
+			server.Kept = append(server.Kept, v.DatabaseVersion)
 		}
 	}
 	return server
 }
 
-// A service is a managed service at one moment.
+// A service is a managed database at one moment.
 type service struct {
 	record
 	template *database.Template
@@ -352,7 +352,7 @@ func (m *Manager) load(name string) (s service, err error) {
 	}
 
 	rec, exists := m.records.Get(name)
-	if !exists || !s.status.App.IsService() {
+	if !exists || !s.status.App.IsDatabase() {
 		return s, app.Invalid("%s isn't a database that Lattice manages: to change its major version, run 'ltc service dump %[1]s FILE', "+
 			"deploy the new image with a new volume, and run 'ltc service import %[1]s FILE'", name)
 	}

@@ -25,7 +25,7 @@ func (m *Manager) Purge(project string) error {
 // passwords, which the result has. It modifies apps.
 func (m *Manager) Fork(ctx context.Context, p app.Project, apps []app.App) ([]app.App, error) {
 	for i, a := range apps {
-		if !a.IsService() {
+		if !a.IsDatabase() {
 			continue
 		}
 		name, _ := app.SplitName(a.Name)
@@ -55,7 +55,7 @@ func (m *Manager) WithForkArgs(apps []app.App) []app.App {
 	apps = slices.Clone(apps)
 	for i, a := range apps {
 		rec, exists := m.records.Get(a.Name)
-		if !exists || !a.IsService() {
+		if !exists || !a.IsDatabase() {
 			continue
 		}
 		if t, err := database.Find(rec.Template); err == nil {
@@ -79,7 +79,7 @@ func (m *Manager) withNewPassword(ctx context.Context, parent service, a app.App
 	if err != nil {
 		return a, nil, err
 	}
-	fresh, appErr := parent.template.App(ctx, a.Name, parent.Versions[0].ServiceVersion, variables)
+	fresh, appErr := parent.template.App(ctx, a.Name, parent.Versions[0].DatabaseVersion, variables)
 	own, serviceErr := parent.template.Service(a.Name, variables)
 	content, err := json.Marshal(own.ServiceSpec)
 	if err := cmp.Or(appErr, serviceErr, err); err != nil {

@@ -14,7 +14,7 @@ import (
 	"lattice/operations"
 )
 
-// Import implements server.Services.
+// Import implements server.Databases.
 func (m *Manager) Import(ctx context.Context, name string, r api.DatabaseImport, dump io.Reader) (kept string, err error) {
 	isHandedOver := &atomic.Bool{} // the database has all that it needs to switch to other data
 	kept, err = m.replaceData(ctx, name, r, dump, isHandedOver)

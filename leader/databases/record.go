@@ -9,7 +9,7 @@ import (
 	"lattice/apply/database"
 )
 
-// A record has what a managed service's data needs. It outlasts the service for as long as that data does.
+// A record has what a managed database's data needs. It outlasts the service for as long as that data does.
 type record struct {
 	Template  string            `json:"template"`
 	Variables map[string]string `json:"variables" secret:"value"`
@@ -25,7 +25,7 @@ type record struct {
 
 // A version is a volume with its pinned image, whose tag may have moved since.
 type version struct {
-	app.ServiceVersion
+	app.DatabaseVersion
 	Digest    string   `json:"digest,omitempty"`
 	Platforms []string `json:"platforms,omitempty"`
 }
@@ -63,11 +63,11 @@ func (r record) following(t *database.Template, a app.App) record {
 	if i < 0 || r.Change != nil {
 		return r
 	}
-	return r.withCurrent(pinned(r.Versions[i].ServiceVersion, a))
+	return r.withCurrent(pinned(r.Versions[i].DatabaseVersion, a))
 }
 
 // pinned returns v with the image of a.
-func pinned(v app.ServiceVersion, a app.App) version {
+func pinned(v app.DatabaseVersion, a app.App) version {
 	v.Image = a.Image
 	return version{v, a.Digest, a.ImagePlatforms}
 }

@@ -10,7 +10,7 @@ import (
 )
 
 func versionOn(volume string) version {
-	return version{ServiceVersion: app.ServiceVersion{Volume: volume, Image: "image-of-" + volume}}
+	return version{DatabaseVersion: app.DatabaseVersion{Volume: volume, Image: "image-of-" + volume}}
 }
 
 func volumesNamed(names ...string) map[string]app.VolumeStatus {
@@ -32,7 +32,7 @@ func TestVolumeNamesAreNeverReused(t *testing.T) {
 func TestServingUndoesEveryStep(t *testing.T) {
 	old, next := versionOn("data"), versionOn("data-2")
 	for _, template := range database.Templates() {
-		original, err := template.App(t.Context(), "db", old.ServiceVersion, nil)
+		original, err := template.App(t.Context(), "db", old.DatabaseVersion, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

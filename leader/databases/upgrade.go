@@ -36,7 +36,7 @@ type goal struct {
 
 var recovery = operations.Recovery[goal]{Kinds: []app.OperationKind{app.OperationUpgrade}}
 
-// Upgrade implements server.Services.
+// Upgrade implements server.Databases.
 func (m *Manager) Upgrade(ctx context.Context, name, image string, check server.AppCheck, step func(string)) error {
 	return m.changeVersion(ctx, name, func(s service) error {
 		if s.Change != nil {
@@ -67,7 +67,7 @@ func (m *Manager) Upgrade(ctx context.Context, name, image string, check server.
 				app.NewRemedy("gets its newest minor version", "update", name, "--pull"))
 		}
 
-		failure := m.transfer(ctx, s, pinned(app.ServiceVersion{Major: major}, next), step)
+		failure := m.transfer(ctx, s, pinned(app.DatabaseVersion{Major: major}, next), step)
 		if failure != nil {
 			step("That has failed, so the upgrade is being undone")
 		}
@@ -85,7 +85,7 @@ func (m *Manager) Upgrade(ctx context.Context, name, image string, check server.
 	})
 }
 
-// RollBack implements server.Services.
+// RollBack implements server.Databases.
 func (m *Manager) RollBack(ctx context.Context, name string, step func(string)) error {
 	return m.changeVersion(ctx, name, func(s service) error {
 		if s.Change != nil && s.Change.From == s.Versions[0].Volume { // it's on its way back already

@@ -8,7 +8,7 @@ import (
 
 func TestAffectedBy(t *testing.T) {
 	using := func(name string) Release {
-		return Release{Deploy: app.Deploy{Name: name}, Source: &app.ReleaseSource{Variables: []string{name}}}
+		return Release{Release: app.Release{Name: name}, Source: &app.ReleaseSource{Variables: []string{name}}}
 	}
 
 	for name, tt := range map[string]struct {
@@ -18,7 +18,7 @@ func TestAffectedBy(t *testing.T) {
 	}{
 		"the only set": {current: []Release{using("B")}, want: "B"},
 		"several sets": {current: []Release{using("A"), using("B"), using("*")}, want: "A*"},
-		"no source":    {current: []Release{{Deploy: app.Deploy{Name: "old"}}}},
+		"no source":    {current: []Release{{Release: app.Release{Name: "old"}}}},
 		"no deploy":    {current: []Release{using("A")}, noDeploy: true},
 	} {
 		got := ""

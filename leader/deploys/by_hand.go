@@ -42,7 +42,7 @@ func (r *Runner) editApp(ctx context.Context, e appEdit) (app.App, error) {
 		return app.App{}, err
 	}
 
-	changed := entry{subject: subject{ofApp, e.name}, Grants: r.grantsFor(l.rec.Deploy)}
+	changed := entry{subject: subject{ofApp, e.name}, Grants: r.grantsFor(l.rec.Release)}
 	changed.Before = r.read(l.rec.Project, changed.subject)
 	a, err := e.change()
 	if err != nil {
@@ -58,7 +58,7 @@ func (r *Runner) editApp(ctx context.Context, e appEdit) (app.App, error) {
 }
 
 // claimEdit returns the release for an edit, with the project's claim. The caller must launch it, or end its operation.
-func (r *Runner) claimEdit(ctx context.Context, e appEdit) (*live, error) {
+func (r *Runner) claimEdit(ctx context.Context, e appEdit) (*runningRelease, error) {
 	who := app.PrincipalFromContext(ctx)
 	name, _ := app.SplitName(e.name)
 	d := newDeploy(Request{
@@ -70,10 +70,10 @@ func (r *Runner) claimEdit(ctx context.Context, e appEdit) (*live, error) {
 		Subject: e.verb + " " + e.name,
 	})
 	d.ByHand = true
-	d.State = app.DeployRunning
+	d.State = app.ReleaseRunning
 	d.Apps = []string{e.name}
 
-	rec := record{Deploy: d, Members: d.Apps}
+	rec := record{Release: d, Members: d.Apps}
 	if e.neverWaits || r.isReserved(app.ReleaseID(ctx, d.Project)) {
 		return r.newLive(rec)
 	}
@@ -82,7 +82,7 @@ func (r *Runner) claimEdit(ctx context.Context, e appEdit) (*live, error) {
 
 // recordEdit stores the release l with its only change, unless that makes no difference. If the change has begun a rollout, the release
 // ends with that, in the background.
-func (r *Runner) recordEdit(l *live, e entry) error {
+func (r *Runner) recordEdit(l *runningRelease, e entry) error {
 	before := e.Before.App
 	after := e.After.App
 	if before != nil && before.Revision == after.Revision && len(appdiff.Diff(*before, *after)) == 0 {
@@ -94,7 +94,7 @@ func (r *Runner) recordEdit(l *live, e entry) error {
 	rows := table.Batch{contentKind + l.rec.ID + "/" + entryRow + "0": encode(e)}
 
 	if after.Rollout != nil && !after.Rollout.Ended() && before != nil && before.Revision != after.Revision {
-		return r.goLive(l, func(l *live) error {
+		return r.goLive(l, func(l *runningRelease) error {
 			l.recordMu.Lock()
 			defer l.recordMu.Unlock()
 			return r.save(&l.rec, &l.output, rows)
@@ -102,7 +102,7 @@ func (r *Runner) recordEdit(l *live, e entry) error {
 	}
 
 	rec := l.rec
-	rec.State = app.DeploySucceeded
+	rec.State = app.ReleaseSucceeded
 	rec.EndedAt = time.Now().UTC()
 	c := r.resolve(&rec, l.content())
 	rec.Bytes = c.addTo(rows, rec.ID) + len(encode(c.journal)) + len(encode(rec))
@@ -110,7 +110,7 @@ func (r *Runner) recordEdit(l *live, e entry) error {
 }
 
 // watchEdit ends the release of an edit with its rollout. Only a cancellation undoes it, since a rollout that fails goes back by itself.
-func (r *Runner) watchEdit(ctx context.Context, l *live) {
+func (r *Runner) watchEdit(ctx context.Context, l *runningRelease) {
 	l.endTurn() // a canary may wait for days
 
 	err := r.awaitVerdict(ctx, l.seal())
@@ -136,7 +136,7 @@ func (r *Runner) editedApp(name string, j journal) []app.App {
 // laterChanges returns the entries with which releases after target, which was made by hand, have changed its app, newest first.
 func (r *Runner) laterChanges(target record, newestFirst []record) (later journal, err error) {
 	name := target.Members[0]
-	if now := r.appNow(name); now != nil && now.IsService() { // its upgrades are in no journal
+	if now := r.appNow(name); now != nil && now.IsDatabase() { // its upgrades are in no journal
 		return nil, app.Invalid("%s is a database, whose data may need its current version: use 'ltc rollback %[1]s' instead", name)
 	}
 

@@ -280,8 +280,8 @@ func (c *child) checkStep(ctx context.Context, s plan.Step) error {
 
 // prepare finds out what the files are, builds their images, and returns the plan.
 func (c *child) prepare(ctx context.Context) (*plan.Deployment, error) {
-	if c.Again != nil {
-		return c.prepareAgain(ctx)
+	if c.StoredSource != nil {
+		return c.prepareStored(ctx)
 	}
 
 	d := c.Deploy

@@ -13,9 +13,9 @@ import (
 )
 
 // Compare implements server.Deploys.
-func (r *Runner) Compare(from, to app.Deploy) (app.DeployPlan, error) {
+func (r *Runner) Compare(from, to app.Release) (app.DeployPlan, error) {
 	var apps [2][]app.App
-	for i, d := range []app.Deploy{from, to} {
+	for i, d := range []app.Release{from, to} {
 		c, err := r.contentOf(d.ID)
 		if err != nil {
 			return app.DeployPlan{}, err

@@ -125,7 +125,7 @@ type usedImage struct {
 func (r *Runner) EachImage(exists func(app string) bool, use func(app, image, digest string)) {
 	members := map[setName][]string{} // of the current releases
 	for _, rec := range r.recordsOf("") {
-		if rec.State != app.DeploySucceeded {
+		if rec.State != app.ReleaseSucceeded {
 			continue
 		}
 		if _, known := members[rec.set()]; !known {
@@ -144,7 +144,7 @@ func (r *Runner) EachImage(exists func(app string) bool, use func(app, image, di
 
 // A Release is a successful deploy with its secrets.
 type Release struct {
-	app.Deploy
+	app.Release
 	Source   *app.ReleaseSource // nil if unknown
 	Resolved []app.App          // its apps, as they were at its end
 }
@@ -153,7 +153,7 @@ type Release struct {
 func (r *Runner) Current(project string) (all []Release, err error) {
 	seen := map[string]bool{}
 	for _, rec := range r.recordsOf(project) {
-		if rec.State != app.DeploySucceeded || seen[rec.Name] {
+		if rec.State != app.ReleaseSucceeded || seen[rec.Name] {
 			continue
 		}
 		seen[rec.Name] = true
@@ -165,7 +165,7 @@ func (r *Runner) Current(project string) (all []Release, err error) {
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, Release{rec.Deploy, c.source, c.apps})
+		all = append(all, Release{rec.Release, c.source, c.apps})
 	}
 	return all, nil
 }
@@ -173,7 +173,7 @@ func (r *Runner) Current(project string) (all []Release, err error) {
 // current returns the newest successful release of a set, or the zero value.
 func (r *Runner) current(project, name string) record {
 	for _, rec := range r.recordsOf(project) {
-		if rec.State == app.DeploySucceeded && rec.Name == name {
+		if rec.State == app.ReleaseSucceeded && rec.Name == name {
 			return rec
 		}
 	}

@@ -28,7 +28,7 @@ func (r *Runner) runningRevisions(names []string) map[string]uint64 {
 
 // abandonConversions ends the copying of a failed release, and starts the apps that it has stopped for that. The scheduler refuses to
 // start one whose data has moved without it.
-func (r *Runner) abandonConversions(ctx context.Context, l *live) {
+func (r *Runner) abandonConversions(ctx context.Context, l *runningRelease) {
 	rec := l.record()
 	if len(rec.Converting) == 0 {
 		return
@@ -70,7 +70,7 @@ func (r *Runner) lacksMigration(a app.App) bool {
 
 // withStrandedApps returns the error of a release that was undone. If it has left apps stopped for a conversion, the release has failed
 // whatever has ended it, and raises an alert.
-func (r *Runner) withStrandedApps(l *live, err error) error {
+func (r *Runner) withStrandedApps(l *runningRelease, err error) error {
 	var stopped []string
 	for name := range l.record().Converting {
 		if a := r.appNow(name); a != nil && a.Stopped {

@@ -12,17 +12,17 @@ import (
 // Snapshots takes and restores the snapshots of releases; see volumesnapshots.Keeper.
 type Snapshots interface {
 	BeginRelease(ctx context.Context, project string, uses []app.DataUse, unattended bool) (app.ReleaseSnapshot, func(), error)
-	RestoreRelease(ctx context.Context, d app.Deploy, all []app.ReleaseSnapshot, apps []string, goBack func() error) error
+	RestoreRelease(ctx context.Context, d app.Release, all []app.ReleaseSnapshot, apps []string, goBack func() error) error
 }
 
 // protectData takes the snapshots of a release that has yet to change anything. A call after a successful one does nothing.
-func (r *Runner) protectData(ctx context.Context, l *live, uses []app.DataUse) error {
+func (r *Runner) protectData(ctx context.Context, l *runningRelease, uses []app.DataUse) error {
 	rec := l.record()
 	if len(uses) == 0 {
 		return nil
 	}
 	if !l.enter() {
-		return errEnded(rec.Deploy)
+		return errEnded(rec.Release)
 	}
 	defer l.changing.Done()
 
@@ -64,7 +64,7 @@ func (r *Runner) recordRecovery(next record) error {
 	}
 
 	last := all[i]
-	isSingleFailure := last.State != app.DeploySucceeded && len(last.Apps) > 0 && len(undoneWith(last, all)) == 1
+	isSingleFailure := last.State != app.ReleaseSucceeded && len(last.Apps) > 0 && len(undoneWith(last, all)) == 1
 	mayHaveChangedData := func(name string) bool {
 		a := r.appNow(name)
 		if mayHaveMigrated(a, last) {
@@ -95,14 +95,14 @@ func (r *Runner) dataUses(apps []string) (all []app.DataUse) {
 }
 
 // withdrawFiles takes the copied files of an app back although the app stays at its new revision.
-func (r *Runner) withdrawFiles(l *live, name string) {
+func (r *Runner) withdrawFiles(l *runningRelease, name string) {
 	if err := r.cfg.Scheduler.WithdrawFiles(name); err != nil {
 		l.printf("warning: the copied files of %s can't be reverted: %v", name, err)
 	}
 }
 
 // adviseOnData tells the user of a failed release about the data that is only restored on request.
-func (r *Runner) adviseOnData(l *live) {
+func (r *Runner) adviseOnData(l *runningRelease) {
 	rec := l.record()
 	if rec.RestoredData {
 		l.printf("warning: the volumes stay rolled back: 'ltc volume snapshots --project %s' lists what they had as replaced", rec.Project)
@@ -118,7 +118,7 @@ func (r *Runner) adviseOnData(l *live) {
 // undoneWith returns the releases whose changes to the data a restore undoes if last is the newest, oldest first. These are last,
 // and the failures before it that chooseSnapshots counts as attempts at the same change.
 func undoneWith(last record, newestFirst []record) []record {
-	if last.State == app.DeploySucceeded || len(last.Apps) == 0 {
+	if last.State == app.ReleaseSucceeded || len(last.Apps) == 0 {
 		return []record{last}
 	}
 
@@ -186,7 +186,7 @@ func (r *Runner) NeededSnapshots(project string) (names []string) {
 		}
 
 		seen[rec.set()] = true
-		if rec.State != app.DeploySucceeded {
+		if rec.State != app.ReleaseSucceeded {
 			for _, s := range earliestSnapshots(undoneWith(rec, all), nil) {
 				names = append(names, s.Name)
 			}
@@ -201,7 +201,7 @@ func dataTarget(newestFirst []record) int {
 	var failed *record
 	for _, rec := range newestFirst {
 		switch {
-		case rec.State != app.DeploySucceeded:
+		case rec.State != app.ReleaseSucceeded:
 			if failed == nil && rec.RollbackTo == 0 && len(rec.Apps) > 0 {
 				failed = &rec
 			}
@@ -228,7 +228,7 @@ func chooseSnapshots(target record, laterNewestFirst []record) (chosen []record,
 	targetRuns := true
 	var firstFailure time.Time // of the current series; zero if there is none
 	for _, rec := range slices.Backward(laterNewestFirst) {
-		hasSucceeded := rec.State == app.DeploySucceeded
+		hasSucceeded := rec.State == app.ReleaseSucceeded
 		switch {
 		case hasSucceeded && rec.RollbackTo == target.Number:
 			targetRuns = true
@@ -258,9 +258,9 @@ func chooseSnapshots(target record, laterNewestFirst []record) (chosen []record,
 }
 
 // restoreData rolls the volumes back, together with the changes that goBack makes to the apps.
-func (r *Runner) restoreData(ctx context.Context, l *live, p rollback, goBack func() error) error {
+func (r *Runner) restoreData(ctx context.Context, l *runningRelease, p rollback, goBack func() error) error {
 	all := earliestSnapshots(p.snapshots, nil)
-	err := r.cfg.Snapshots.RestoreRelease(ctx, l.record().Deploy, all, p.target.Members, goBack)
+	err := r.cfg.Snapshots.RestoreRelease(ctx, l.record().Release, all, p.target.Members, goBack)
 	switch isStored := r.confirmRestore(l); {
 	case err == nil:
 		l.printf("The data is back at the snapshot %s from before release %d. The replaced data is kept as another snapshot.",
@@ -275,7 +275,7 @@ func (r *Runner) restoreData(ctx context.Context, l *live, p rollback, goBack fu
 
 // confirmRestore reports whether a rollback is done with the data, and updates its record. It asks the apps, because the record
 // isn't written together with the volumes, and the term may have ended in between.
-func (r *Runner) confirmRestore(l *live) bool {
+func (r *Runner) confirmRestore(l *runningRelease) bool {
 	rec := l.record()
 	isRestored := func(name string) bool { return cmp.Or(r.appNow(name), &app.App{}).RestoredBy == rec.ID }
 	if rec.AwaitsData && slices.ContainsFunc(rec.Members, isRestored) {

@@ -16,11 +16,11 @@ import (
 func dataHistory(words string) (all []record) {
 	for i, word := range strings.Fields(words) {
 		rec := record{Members: []string{"web"}, OnChangedData: word == "retry", UndoneForApp: word == "undone"}
-		rec.Deploy = app.Deploy{Number: i + 1, State: app.DeploySucceeded, Apps: rec.Members, RestoredData: word == "restore"}
+		rec.Release = app.Release{Number: i + 1, State: app.ReleaseSucceeded, Apps: rec.Members, RestoredData: word == "restore"}
 		rec.CreatedAt = time.Unix(0, 0).Add(time.Duration(i) * 10 * time.Hour)
 		switch word {
 		case "failed", "retry", "bare", "undone":
-			rec.State = app.DeployFailed
+			rec.State = app.ReleaseFailed
 		case "back", "restore":
 			rec.RollbackTo = 1
 		case "same":

@@ -117,7 +117,7 @@ func TestHostileRepository(t *testing.T) {
 		var out bytes.Buffer
 		d, err := r.Run(t.Context(), Request{Project: "shop", User: "admin", Tar: tarOf(tt.files...)}, &out)
 		text := strings.ReplaceAll(out.String()+d.Error, "hush2", "")
-		if err == nil || d.State != app.DeployFailed || d.Temporary || !strings.Contains(text, tt.want) || strings.Contains(text, "hush") {
+		if err == nil || d.State != app.ReleaseFailed || d.Temporary || !strings.Contains(text, tt.want) || strings.Contains(text, "hush") {
 			t.Errorf("%s: it has ended as %s (temporary: %v), want a failure with %q:\n%s", name, d.State, d.Temporary, tt.want, text)
 		}
 	}
@@ -134,7 +134,7 @@ func TestFilesThatBreakOff(t *testing.T) {
 	d, err := newRunner(t).Run(t.Context(), Request{Project: "shop", User: "admin", Tar: func(ctx context.Context, w io.Writer) error {
 		return errors.Join(tarOf("a.yaml", "name: a\nimage: x")(ctx, w), errors.New("git has died"))
 	}}, nil)
-	if err == nil || d.State != app.DeployFailed || !strings.Contains(d.Error, "git has died") {
+	if err == nil || d.State != app.ReleaseFailed || !strings.Contains(d.Error, "git has died") {
 		t.Errorf("got %+v, want a failure that says why", d)
 	}
 }

@@ -17,7 +17,7 @@ import (
 // sends to the brain, no matter who wrote the release.
 
 // Files implements server.Deploys.
-func (r *Runner) Files(who app.Principal, d app.Deploy) (api.ReleaseFiles, error) {
+func (r *Runner) Files(who app.Principal, d app.Release) (api.ReleaseFiles, error) {
 	c, err := r.contentOf(d.ID)
 	if err != nil {
 		return api.ReleaseFiles{}, err
@@ -149,17 +149,17 @@ func obstacleToEdit(stored app.ReleaseSource) string {
 }
 
 // StartEdit implements server.Deploys.
-func (r *Runner) StartEdit(who app.Principal, base app.Deploy, edit api.ReleaseEdit) (app.Deploy, error) {
+func (r *Runner) StartEdit(who app.Principal, base app.Release, edit api.ReleaseEdit) (app.Release, error) {
 	req, err := r.editRequest(who, base, edit)
 	if err != nil {
-		return app.Deploy{}, err
+		return app.Release{}, err
 	}
 	d, _, err := r.start(req)
 	return d, err
 }
 
 // PlanEdit implements server.Deploys.
-func (r *Runner) PlanEdit(ctx context.Context, who app.Principal, base app.Deploy, edit api.ReleaseEdit) (app.DeployPlan, error) {
+func (r *Runner) PlanEdit(ctx context.Context, who app.Principal, base app.Release, edit api.ReleaseEdit) (app.DeployPlan, error) {
 	req, err := r.editRequest(who, base, edit)
 	if err != nil {
 		return app.DeployPlan{}, err
@@ -167,7 +167,7 @@ func (r *Runner) PlanEdit(ctx context.Context, who app.Principal, base app.Deplo
 	return r.Plan(ctx, req)
 }
 
-func (r *Runner) editRequest(who app.Principal, base app.Deploy, edit api.ReleaseEdit) (Request, error) {
+func (r *Runner) editRequest(who app.Principal, base app.Release, edit api.ReleaseEdit) (Request, error) {
 	original, err := r.Files(who, base)
 	if err != nil {
 		return Request{}, err

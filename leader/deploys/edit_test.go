@@ -15,7 +15,7 @@ func TestFilesOfARelease(t *testing.T) {
 	with := func(path, content string) func(*source) {
 		return func(s *source) { s.Files = []app.SourceFile{{Path: path, Content: content}} }
 	}
-	mount := func(trigger app.DeployTrigger) func(*source) {
+	mount := func(trigger app.ReleaseTrigger) func(*source) {
 		return func(s *source) {
 			s.Author.Trigger = trigger
 			s.Apps = map[string]app.AppInputs{"db": {Mounts: "digest"}}
@@ -86,7 +86,7 @@ func TestFilesAreWithheld(t *testing.T) {
 		name     string
 		who      app.Principal
 		project  app.Project
-		trigger  app.DeployTrigger
+		trigger  app.ReleaseTrigger
 		withheld bool
 	}{
 		{"a colleague's commit", editor("bob", "2", "shop"), shop, app.TriggerGit, false},

@@ -20,7 +20,7 @@ type execution struct {
 	r        *Runner
 	job      *execute.AcceptedJob
 	who      app.Principal
-	releases []*live
+	releases []*runningRelease
 
 	interrupted context.Context // ends when the command reports Ctrl-C
 	interrupt   context.CancelFunc
@@ -59,7 +59,7 @@ func (r *Runner) AcceptPlan(ctx context.Context, p app.ReleasePlan) (server.Exec
 }
 
 // entrust lets x make the changes of l, and reports whether those were still to be made.
-func (l *live) entrust(x *execution) bool {
+func (l *runningRelease) entrust(x *execution) bool {
 	l.recordMu.Lock()
 	defer l.recordMu.Unlock()
 
@@ -83,7 +83,7 @@ func (x *execution) withdraw() {
 }
 
 // executing returns the execution that is making the changes of l, or nil.
-func (l *live) executing() *execution {
+func (l *runningRelease) executing() *execution {
 	l.recordMu.Lock()
 	defer l.recordMu.Unlock()
 	return l.execution
@@ -108,7 +108,7 @@ func (x *execution) Run(permitted, watched context.Context, send func(any)) erro
 		e.Progress = &progress{out: x.output(), brain: e.Brain}
 		report := x.job.CarryOut(x.interrupted, cancelled, e, send)
 		if serving.Err() != nil { // the job's errors only say that the API was gone
-			x.end(app.ReleaseReport{Progress: app.ReleaseAbandoned}, true)
+			x.end(app.ReleaseReport{Progress: app.ReportedAbandoned}, true)
 			return context.Cause(serving)
 		}
 
@@ -145,7 +145,7 @@ func (x *execution) end(report app.ReleaseReport, isUnattended bool) execute.End
 	}
 
 	for _, l := range x.releases {
-		l.edit(func(rec *record) { rec.Unattended = isUnattended && report.Progress != app.ReleaseSucceeded })
+		l.edit(func(rec *record) { rec.Unattended = isUnattended && report.Progress != app.ReportedSucceeded })
 		ending.Complete = ending.Complete && l.content().journal.isComplete(l.record())
 		ending.Refusal = errors.Join(ending.Refusal, x.r.deliver(x.r.term, l, report))
 	}

@@ -19,10 +19,10 @@ const (
 )
 
 // StartFiles implements server.Deploys.
-func (r *Runner) StartFiles(user string, files app.DeployRequest) (app.Deploy, error) {
+func (r *Runner) StartFiles(user string, files app.DeployRequest) (app.Release, error) {
 	req, err := RequestFor(user, files)
 	if err != nil {
-		return app.Deploy{}, err
+		return app.Release{}, err
 	}
 	d, _, err := r.start(req)
 	return d, err

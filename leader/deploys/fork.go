@@ -34,14 +34,14 @@ func (r *Runner) CancelAll(ctx context.Context, project string) error {
 }
 
 // await returns a deploy once it has ended.
-func (r *Runner) await(ctx context.Context, id string) (app.Deploy, error) {
+func (r *Runner) await(ctx context.Context, id string) (app.Release, error) {
 	if _, l, _ := r.find(id); l != nil {
 		select {
 		case <-l.done:
 		case <-ctx.Done():
 		}
 	}
-	d, _ := r.Deploy(id)
+	d, _ := r.Release(id)
 	return d, ctx.Err()
 }
 
@@ -108,7 +108,7 @@ func (r *Runner) Fork(ctx context.Context, p app.Project, values map[string]stri
 
 // forkRelease records a release of the parent as the first of its set in the fork p.
 func (r *Runner) forkRelease(p app.Project, who app.Principal, parent Release) (record, error) {
-	rec := record{Deploy: newDeploy(Request{
+	rec := record{Release: newDeploy(Request{
 		Project: p.Name,
 		Name:    fork.SetName(p, parent.Name),
 		User:    who.Name,
@@ -117,7 +117,7 @@ func (r *Runner) forkRelease(p app.Project, who app.Principal, parent Release) (
 		Commit:  parent.Commit,
 		Subject: fmt.Sprintf("forked from release %d of %s", parent.Number, parent.Project),
 	})}
-	rec.State = app.DeploySucceeded
+	rec.State = app.ReleaseSucceeded
 	rec.EndedAt = rec.CreatedAt
 	for _, a := range parent.Resolved {
 		rec.Members = append(rec.Members, fork.Rename(p, a.Name))
@@ -144,7 +144,7 @@ func (r *Runner) forkRelease(p app.Project, who app.Principal, parent Release) (
 
 // replaceRelease deploys the source of a fork's first release with other variables, and deletes that release.
 func (r *Runner) replaceRelease(ctx context.Context, first record) error {
-	req := variablesRequest(app.PrincipalFromContext(ctx), first.Deploy, app.VariablesChange{})
+	req := variablesRequest(app.PrincipalFromContext(ctx), first.Release, app.VariablesChange{})
 	req.Subject = first.Subject + ", with the fork's variables"
 	_, err := r.Run(ctx, req, nil)
 	if err != nil {

@@ -20,7 +20,7 @@ type grants struct {
 }
 
 // grantsFor returns the grants that a release has now.
-func (r *Runner) grantsFor(d app.Deploy) grants {
+func (r *Runner) grantsFor(d app.Release) grants {
 	p := r.cfg.Scheduler.Project(d.Project)
 	return grants{placement.Union(p.Allowed, p.Repositories[d.Repository]), p.Networks, p.Domains}
 }
@@ -42,8 +42,8 @@ func without[T comparable](all, others []T) []T {
 }
 
 // withoutRevoked applies dropRevoked to the earlier apps in j, which it changes and returns.
-func (r *Runner) withoutRevoked(l *live, j journal) journal {
-	granted := r.grantsFor(l.record().Deploy)
+func (r *Runner) withoutRevoked(l *runningRelease, j journal) journal {
+	granted := r.grantsFor(l.record().Release)
 	for i, e := range j {
 		if e.Before.App == nil {
 			continue

@@ -44,7 +44,7 @@ func (h hold) coveredApps(now fingerprints) []string {
 }
 
 // holdFor returns the hold that a deploy has to respect. Files that a user sends are always deployed.
-func (r *Runner) holdFor(d app.Deploy, req Request) hold {
+func (r *Runner) holdFor(d app.Release, req Request) hold {
 	if req.Force || req.Reset || (d.Trigger != app.TriggerGit && d.Trigger != app.TriggerPush && d.Trigger != app.TriggerVariables) {
 		return hold{}
 	}
@@ -84,7 +84,7 @@ func (rec *record) inheritHold(previous record) {
 func (r *Runner) Hold(name string) error {
 	return r.records.Change(func(changes map[string]*record) error {
 		all := r.recordsOf(app.ProjectOf(name))
-		i := slices.IndexFunc(all, func(rec record) bool { return rec.State == app.DeploySucceeded && slices.Contains(rec.Members, name) })
+		i := slices.IndexFunc(all, func(rec record) bool { return rec.State == app.ReleaseSucceeded && slices.Contains(rec.Members, name) })
 		if i >= 0 && all[i].Fingerprints != nil && !slices.Contains(all[i].Held, name) {
 			all[i].Held = append(slices.Clone(all[i].Held), name)
 			changes[all[i].ID] = &all[i]
@@ -96,7 +96,7 @@ func (r *Runner) Hold(name string) error {
 // hasSetSource reports whether a release has succeeded, and hasn't merely inherited its source.
 func (rec *record) hasSetSource() bool {
 	isOwn := rec.Trigger == app.TriggerRollback || (rec.Trigger.BringsSource() && !rec.RolledBack)
-	return rec.State == app.DeploySucceeded && isOwn
+	return rec.State == app.ReleaseSucceeded && isOwn
 }
 
 // checkHold notes the fingerprints of the commit, and returns errHeld if the project is to stay as it is.

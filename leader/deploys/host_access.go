@@ -11,7 +11,7 @@ import (
 // This file keeps editors from gaining access to a host when apps go back to an earlier state.
 
 // userOrProject returns the rights that the user of d has now, or the project's if that user has left.
-func (r *Runner) userOrProject(d app.Deploy) app.Principal {
+func (r *Runner) userOrProject(d app.Release) app.Principal {
 	who, err := r.user(d.User, d.UserID)
 	if err != nil {
 		return app.ProjectPrincipal(d.Project)
@@ -43,22 +43,22 @@ func (p undoPolicy) allows(now, earlier app.App) bool {
 }
 
 // mayUndo reports whether the failure of l may give an app its earlier state.
-func (r *Runner) mayUndo(l *live, now, earlier app.App) bool {
+func (r *Runner) mayUndo(l *runningRelease, now, earlier app.App) bool {
 	rec := l.record()
 	p := undoPolicy{project: r.cfg.Scheduler.Project(rec.Project), isLocal: rec.Trigger.IsLocal()}
-	p.ofAdmin = r.userOrProject(rec.Deploy).IsAdmin()
+	p.ofAdmin = r.userOrProject(rec.Release).IsAdmin()
 	p.editorsCanFailIt = !rec.CancelledByAdmin && api.HasEditors(r.cfg.Users(), rec.Project)
 
 	j := l.content().journal
 	if i := j.index(subject{ofApp, earlier.Name}); i >= 0 {
-		p.revoked = without(j[i].Grants.Permissions, r.grantsFor(rec.Deploy).Permissions)
+		p.revoked = without(j[i].Grants.Permissions, r.grantsFor(rec.Release).Permissions)
 	}
 	return p.allows(now, earlier)
 }
 
 // checkCancel returns an ErrForbidden if undoing an admin's release requires a permission that who doesn't have.
-func (r *Runner) checkCancel(who app.Principal, l *live) error {
-	d := l.record().Deploy
+func (r *Runner) checkCancel(who app.Principal, l *runningRelease) error {
+	d := l.record().Release
 	if who.IsAdmin() || !r.userOrProject(d).IsAdmin() {
 		return nil
 	}

@@ -137,9 +137,9 @@ func (r *Runner) read(project string, s subject) (now state) {
 func (r *Runner) appNow(name string) *app.App { return r.read("", subject{ofApp, name}).App }
 
 // journaled calls change, and notes its effect on subjects in the journal of l. Their earlier state is stored first.
-func (r *Runner) journaled(l *live, subjects []subject, change func() error) error {
+func (r *Runner) journaled(l *runningRelease, subjects []subject, change func() error) error {
 	if !l.enter() {
-		return errEnded(l.record().Deploy)
+		return errEnded(l.record().Release)
 	}
 	defer l.changing.Done()
 
@@ -159,7 +159,7 @@ func (r *Runner) journaled(l *live, subjects []subject, change func() error) err
 	}
 
 	earlier := map[subject]state{}
-	granted := r.grantsFor(l.record().Deploy)
+	granted := r.grantsFor(l.record().Release)
 	err := r.editEntries(l, subjects, func(e *entry, isNew bool) {
 		now := r.read(project, e.subject)
 		earlier[e.subject] = now
@@ -203,7 +203,7 @@ func (r *Runner) openJournalBytes(project string) (bytes int64) {
 }
 
 // editEntries edits and stores the entries for subjects.
-func (r *Runner) editEntries(l *live, subjects []subject, edit func(e *entry, isNew bool)) error {
+func (r *Runner) editEntries(l *runningRelease, subjects []subject, edit func(e *entry, isNew bool)) error {
 	l.recordMu.Lock()
 	defer l.recordMu.Unlock()
 
@@ -228,7 +228,7 @@ func (r *Runner) editEntries(l *live, subjects []subject, edit func(e *entry, is
 	return r.cfg.Store.Write(b)
 }
 
-func errEnded(d app.Deploy) error {
+func errEnded(d app.Release) error {
 	return app.WithRemedies(app.Conflict("release %d of %s has ended", d.Number, d.Project),
 		app.NewRemedy("says why", "release", "show", d.ID))
 }

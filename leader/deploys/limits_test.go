@@ -12,13 +12,13 @@ import (
 )
 
 // openRelease returns a release of the project shop that lasts until the test ends.
-func openRelease(t *testing.T, r *Runner, id string) *live {
-	rec := record{Deploy: app.Deploy{ID: id, Project: "shop", State: app.DeployRunning}}
+func openRelease(t *testing.T, r *Runner, id string) *runningRelease {
+	rec := record{Release: app.Release{ID: id, Project: "shop", State: app.ReleaseRunning}}
 	l, err := r.newLive(rec)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := r.launch(l, func(ctx context.Context, _ *live) { <-ctx.Done() }); err != nil {
+	if err := r.launch(l, func(ctx context.Context, _ *runningRelease) { <-ctx.Done() }); err != nil {
 		t.Fatal(err)
 	}
 	return l
@@ -60,7 +60,7 @@ func TestDependenciesAreBounded(t *testing.T) {
 func TestManySetsDisplaceNoOtherProject(t *testing.T) {
 	var all []record
 	for i := range keptPerProject + maxSpared + 1 {
-		all = append(all, record{Deploy: app.Deploy{ID: "flood", Project: "flood", Name: fmt.Sprint(i), State: app.DeploySucceeded}})
+		all = append(all, record{Release: app.Release{ID: "flood", Project: "flood", Name: fmt.Sprint(i), State: app.ReleaseSucceeded}})
 	}
 	if got := expired(append(all, history("cccc")...), func(record) bool { return true }); !slices.Equal(got, []string{"flood"}) {
 		t.Errorf("%v expire, want only the oldest of the flood", got)

@@ -8,7 +8,7 @@ import (
 
 // awaitMigrations deals with the migrations that an undone release has started, and that are still running. If its client has merely
 // left, the release keeps its claim until they end or it is cancelled, so that the next operation doesn't cut them short.
-func (r *Runner) awaitMigrations(l *live, hasLostClient bool) {
+func (r *Runner) awaitMigrations(l *runningRelease, hasLostClient bool) {
 	migrations := l.record().Migrations
 	for _, e := range l.content().journal.apps() {
 		if !slices.Contains(migrations, e.Name) || !r.read("", e.subject).Running {
@@ -27,7 +27,7 @@ func (r *Runner) awaitMigrations(l *live, hasLostClient bool) {
 }
 
 // awaitExit waits until an app has no running instance, or the release is cancelled.
-func (r *Runner) awaitExit(l *live, s subject) {
+func (r *Runner) awaitExit(l *runningRelease, s subject) {
 	feed := r.cfg.Apps.Subscribe(changes.Key{Kind: changes.App, Name: s.Name})
 	defer feed.Close()
 

@@ -12,7 +12,7 @@ import (
 // This file makes releases operations, which wait for each other and for all other work in their project.
 
 // specOf describes the operation that makes a release. print may be nil.
-func (r *Runner) specOf(d app.Deploy, print func(string)) operations.Spec {
+func (r *Runner) specOf(d app.Release, print func(string)) operations.Spec {
 	o := d.Operation()
 	return operations.Spec{
 		ID:         o.ID,
@@ -31,9 +31,9 @@ func (r *Runner) specOf(d app.Deploy, print func(string)) operations.Spec {
 }
 
 // newLive returns a release whose operation has begun, but has no claim yet. The caller must launch it, or end its operation.
-func (r *Runner) newLive(rec record) (*live, error) {
-	l := &live{rec: rec}
-	spec := r.specOf(rec.Deploy, func(line string) { l.printf("%s", line) })
+func (r *Runner) newLive(rec record) (*runningRelease, error) {
+	l := &runningRelease{rec: rec}
+	spec := r.specOf(rec.Release, func(line string) { l.printf("%s", line) })
 	spec.IsPlanned = rec.Trigger.IsLocal() || rec.Trigger == app.TriggerEdit // one that can wait has a reservation
 
 	owner := app.Principal{ID: rec.UserID, Name: rec.User} // only a name: the release has its user's rights at each request
@@ -43,7 +43,7 @@ func (r *Runner) newLive(rec record) (*live, error) {
 }
 
 // newClaimed is newLive for a release that has its claim, unless it returns an error.
-func (r *Runner) newClaimed(ctx context.Context, rec record) (*live, error) {
+func (r *Runner) newClaimed(ctx context.Context, rec record) (*runningRelease, error) {
 	l, err := r.newLive(rec)
 	if err != nil {
 		return nil, err
@@ -64,7 +64,7 @@ type reservation struct {
 // Reserve implements server.Deploys.
 func (r *Runner) Reserve(ctx context.Context, req app.ReleaseReservation, print func(string), granted func(app.Operation)) error {
 	who := app.PrincipalFromContext(ctx)
-	d := app.Deploy{ID: app.ReleaseID(app.WithReleaseKey(ctx, req.Key), req.Project), Project: req.Project}
+	d := app.Release{ID: app.ReleaseID(app.WithReleaseKey(ctx, req.Key), req.Project), Project: req.Project}
 	spec := r.specOf(d, print)
 	spec.Kind = cmp.Or(req.Kind, spec.Kind)
 	spec.Subject = cmp.Or(req.Subject, spec.Subject)
@@ -132,13 +132,13 @@ func (r *Runner) takeReservation(id string) *reservation {
 }
 
 // newLocal is newClaimed for a release whose client may have a reservation.
-func (r *Runner) newLocal(ctx context.Context, rec record) (*live, error) {
+func (r *Runner) newLocal(ctx context.Context, rec record) (*runningRelease, error) {
 	reserved := r.takeReservation(rec.ID)
 	if reserved == nil {
 		return r.newClaimed(ctx, rec)
 	}
 	reserved.op.SetStep("")
-	return &live{rec: rec, op: reserved.op, turn: reserved.release}, nil
+	return &runningRelease{rec: rec, op: reserved.op, turn: reserved.release}, nil
 }
 
 // cancelReservations cancels the reservations of a project.

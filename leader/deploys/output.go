@@ -27,7 +27,7 @@ type output struct {
 	dropped int64  // bytes before text
 	text    []byte // whole lines
 	partial []byte
-	ended   app.Deploy // zero until then
+	ended   app.Release // zero until then
 }
 
 // A savedOutput is the end of an output.
@@ -69,10 +69,10 @@ func lastLines(text []byte, n int) []byte {
 }
 
 // read returns the lines from an offset on. Deploy is zero unless they are the last.
-func (o *output) read(offset int64) app.DeployOutput {
+func (o *output) read(offset int64) app.ReleaseOutput {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	part := app.DeployOutput{Offset: o.dropped + int64(len(o.text)), Deploy: o.ended}
+	part := app.ReleaseOutput{Offset: o.dropped + int64(len(o.text)), Deploy: o.ended}
 	if offset < o.dropped {
 		part.Text = fmt.Sprintf("[%s of output are left out]\n", human.Size(o.dropped-offset))
 		offset = o.dropped
@@ -88,7 +88,7 @@ func (o *output) length() int64 {
 	return o.dropped + int64(len(o.text))
 }
 
-func (o *output) end(d app.Deploy) {
+func (o *output) end(d app.Release) {
 	defer o.changed.Notify()
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -26,7 +26,7 @@ func (r *Runner) checkBranch(req Request) error {
 }
 
 // acquireTurn waits until d may run beside the deploys of other projects. Unless it fails, release must be called once.
-func (r *Runner) acquireTurn(ctx context.Context, d app.Deploy) (release func(), err error) {
+func (r *Runner) acquireTurn(ctx context.Context, d app.Release) (release func(), err error) {
 	f := r.project(d.Project).Fork
 	if f == nil || f.Purpose != app.ForkPreview {
 		return r.turnsFor(d).acquire(ctx, app.UserOf(d.User))

@@ -33,7 +33,7 @@ const (
 
 // A record is a release in the store, without its content. A deploy on the brain is stored as queued until it has ended.
 type record struct {
-	app.Deploy
+	app.Release
 	Members      []string `json:"members,omitempty"`       // the apps of its set
 	SourceDigest string   `json:"source_digest,omitempty"` // empty if the release is to inherit the source
 	Bytes        int      `json:"bytes,omitempty"`         // its size with the content, once it has ended
@@ -87,31 +87,31 @@ func (s *recordStore) Write(b table.Batch) error {
 }
 
 // find returns a deploy, and the live part if the deploy is still active in this term.
-func (r *Runner) find(id string) (d app.Deploy, l *live, isLive bool) {
+func (r *Runner) find(id string) (d app.Release, l *runningRelease, isLive bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	rec, _ := r.records.Get(id)
 	if l = r.running[id]; l != nil && l.started && !rec.Ended() {
-		rec.State = app.DeployRunning
+		rec.State = app.ReleaseRunning
 	}
-	return rec.Deploy, l, l != nil && (rec.ID == "" || !rec.Ended())
+	return rec.Release, l, l != nil && (rec.ID == "" || !rec.Ended())
 }
 
-// Deploy implements server.Deploys.
-func (r *Runner) Deploy(id string) (app.Deploy, bool) {
+// Release implements server.Deploys.
+func (r *Runner) Release(id string) (app.Release, bool) {
 	d, _, _ := r.find(id)
 	return d, d.ID != ""
 }
 
 // History returns the last releases of a project, or of all projects if project is empty, newest first.
-func (r *Runner) History(project string) []app.Deploy { return r.deploysOf(r.historyOf(project)) }
+func (r *Runner) History(project string) []app.Release { return r.releasesOf(r.historyOf(project)) }
 
-// Deploys is History without the releases that were made by hand.
-func (r *Runner) Deploys(project string) []app.Deploy { return r.deploysOf(r.recordsOf(project)) }
+// Releases is History without the releases that were made by hand.
+func (r *Runner) Releases(project string) []app.Release { return r.releasesOf(r.recordsOf(project)) }
 
-func (r *Runner) deploysOf(records []record) (all []app.Deploy) {
+func (r *Runner) releasesOf(records []record) (all []app.Release) {
 	for _, rec := range records {
-		if d, ok := r.Deploy(rec.ID); ok {
+		if d, ok := r.Release(rec.ID); ok {
 			all = append(all, d)
 		}
 	}
@@ -138,11 +138,11 @@ func (r *Runner) historyOf(project string) (all []record) {
 }
 
 // Output implements server.Deploys.
-func (r *Runner) Output(ctx context.Context, id string, offset int64) (app.DeployOutput, error) {
+func (r *Runner) Output(ctx context.Context, id string, offset int64) (app.ReleaseOutput, error) {
 	for {
 		d, l, _ := r.find(id)
 		if d.ID == "" {
-			return app.DeployOutput{}, api.Errorf(app.ErrNotFound, "there is no release %.100q", id)
+			return app.ReleaseOutput{}, api.Errorf(app.ErrNotFound, "there is no release %.100q", id)
 		}
 
 		out := &output{}
@@ -180,7 +180,7 @@ func (r *Runner) storedOutput(id string) (text savedOutput) {
 }
 
 // saveLive stores a release that hasn't ended.
-func (r *Runner) saveLive(l *live) error {
+func (r *Runner) saveLive(l *runningRelease) error {
 	l.recordMu.Lock()
 	defer l.recordMu.Unlock()
 
@@ -198,7 +198,7 @@ func (r *Runner) save(rec *record, out *output, rows table.Batch) error {
 	err := r.records.Change(func(changes map[string]*record) error {
 		stored, exists := r.records.Get(rec.ID)
 		if exists && stored.Ended() && !rec.Ended() && rec.Failure == "" {
-			return errEnded(stored.Deploy)
+			return errEnded(stored.Release)
 		}
 
 		if !exists {
@@ -267,12 +267,12 @@ func expired(newestFirst []record, hasApps func(record) bool) (ids []string) {
 	for _, rec := range newestFirst {
 		count[rec.Project]++
 		bytes[rec.Project] += rec.Bytes
-		if rec.State == app.DeploySucceeded {
+		if rec.State == app.ReleaseSucceeded {
 			successes[rec.set()]++
 		}
 
 		fits := count[rec.Project] <= keptPerProject && bytes[rec.Project] <= maxProjectBytes && kept < keptInAll
-		isNeeded := count[rec.Project] == 1 || (rec.State == app.DeploySucceeded && successes[rec.set()] <= 2)
+		isNeeded := count[rec.Project] == 1 || (rec.State == app.ReleaseSucceeded && successes[rec.set()] <= 2)
 		switch {
 		case fits:
 			kept++
@@ -288,7 +288,7 @@ func expired(newestFirst []record, hasApps func(record) bool) (ids []string) {
 }
 
 // endEvent returns the event for a release that has ended.
-func endEvent(d app.Deploy) app.Event {
+func endEvent(d app.Release) app.Event {
 	what := fmt.Sprintf("release %d", d.Number)
 	if d.Commit != "" {
 		what += " of the commit " + app.ShortCommit(d.Commit)
@@ -296,7 +296,7 @@ func endEvent(d app.Deploy) app.Event {
 
 	e := app.Event{Kind: app.EventDeploySucceeded, App: app.JoinName(d.Name, d.Project), Index: app.NoIndex, Actor: d.Actor()}
 	e.Message = what + " has succeeded"
-	if d.State != app.DeploySucceeded { // the error could quote a secret
+	if d.State != app.ReleaseSucceeded { // the error could quote a secret
 		e.Kind = app.EventDeployFailed
 		e.Message = fmt.Sprintf("%s has ended as %s: 'ltc release show %s' says why", what, d.State, d.ID)
 	}

@@ -25,7 +25,7 @@ const (
 // A rehearsalHost serves those paths for one deploy.
 type rehearsalHost struct {
 	runner *Runner
-	deploy app.Deploy
+	deploy app.Release
 	out    io.Writer
 	fork   atomic.Pointer[string] // while the rehearsal is open
 }
@@ -92,7 +92,7 @@ func (c childRehearsals) CloseRehearsal(ctx context.Context, _ string) error {
 
 // turnsFor returns the turns that a deploy waits for. Those in the fork of a rehearsal have their own, because the deploys that hold
 // all others may be waiting for them.
-func (r *Runner) turnsFor(d app.Deploy) *turns {
+func (r *Runner) turnsFor(d app.Release) *turns {
 	if f := r.project(d.Project).Fork; f != nil && f.Purpose == app.ForkRehearsal {
 		return &r.rehearsalTurns
 	}

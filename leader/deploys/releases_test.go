@@ -103,12 +103,12 @@ func TestWhenNewAppsStay(t *testing.T) {
 // digit is a rollback.
 func history(letters string) (all []record) {
 	for i, letter := range letters {
-		rec := record{Deploy: app.Deploy{ID: fmt.Sprint(i + 1), Number: i + 1, State: app.DeploySucceeded}, Members: []string{"web"}}
+		rec := record{Release: app.Release{ID: fmt.Sprint(i + 1), Number: i + 1, State: app.ReleaseSucceeded}, Members: []string{"web"}}
 		switch letter {
 		case 'c':
 			rec.Apps = rec.Members
 		case 'f':
-			rec.State = app.DeployFailed
+			rec.State = app.ReleaseFailed
 		case 'n':
 		default:
 			rec.RollbackTo = int(letter - '0')
@@ -163,7 +163,7 @@ func TestUnfinishedDeployOfVersion020(t *testing.T) {
 
 func TestRollbackToAnUnnumberedDeployHasAdvice(t *testing.T) {
 	var old record
-	old.State = app.DeploySucceeded
+	old.State = app.ReleaseSucceeded
 	if _, err := chooseTarget("shop", []record{old}, 0); err == nil || !strings.Contains(err.Error(), "ltc rollback APP") {
 		t.Errorf("got %v", err)
 	}

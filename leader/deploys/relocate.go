@@ -17,7 +17,7 @@ func eachSuccess(store table.Store, visit func(record, content) error) error {
 
 	r := &Runner{cfg: Config{Store: store}, records: records}
 	for _, rec := range r.historyOf("") {
-		if rec.State != app.DeploySucceeded {
+		if rec.State != app.ReleaseSucceeded {
 			continue
 		}
 

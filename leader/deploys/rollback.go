@@ -37,7 +37,7 @@ type rollback struct {
 func chooseTarget(project string, newestFirst []record, number int) (record, error) {
 	advice := fmt.Sprintf("'ltc releases --project %s' lists the releases", project)
 	good := slices.DeleteFunc(slices.Clone(newestFirst), func(rec record) bool {
-		return rec.State != app.DeploySucceeded || len(rec.Members) == 0
+		return rec.State != app.ReleaseSucceeded || len(rec.Members) == 0
 	})
 
 	if number != 0 {
@@ -314,21 +314,21 @@ func (r *Runner) allowedRollback(ctx context.Context, req app.ProjectRollback, c
 }
 
 // RollBack implements server.Deploys.
-func (r *Runner) RollBack(ctx context.Context, req app.ProjectRollback, check func(before, after app.App) error) (app.Deploy, error) {
+func (r *Runner) RollBack(ctx context.Context, req app.ProjectRollback, check func(before, after app.App) error) (app.Release, error) {
 	if err := (app.Project{Name: req.Project}).Validate(); err != nil {
-		return app.Deploy{}, err
+		return app.Release{}, err
 	}
 
 	who := app.PrincipalFromContext(ctx)
 	d := newDeploy(Request{Project: req.Project, User: who.Name, UserID: who.ID, Trigger: app.TriggerRollback})
-	l, err := r.newClaimed(ctx, record{Deploy: d})
+	l, err := r.newClaimed(ctx, record{Release: d})
 	if err != nil {
-		return app.Deploy{}, err
+		return app.Release{}, err
 	}
 
 	p, err := r.allowedRollback(ctx, req, check)
 	if err != nil {
-		return app.Deploy{}, l.op.End(err)
+		return app.Release{}, l.op.End(err)
 	}
 
 	rec := &l.rec
@@ -340,7 +340,7 @@ func (r *Runner) RollBack(ctx context.Context, req app.ProjectRollback, check fu
 	rec.Repository = p.target.Repository
 	rec.Commit = p.target.Commit
 	rec.Subject = p.target.Subject
-	rec.State = app.DeployRunning
+	rec.State = app.ReleaseRunning
 	rec.AwaitsData = req.RestoreData
 	rec.RollbackTo = p.target.Number
 	rec.KeptJobs = p.oneShots
@@ -350,22 +350,22 @@ func (r *Runner) RollBack(ctx context.Context, req app.ProjectRollback, check fu
 	rec.Apps = slices.Concat(rec.Planned, p.surplus)
 
 	l.source = p.source
-	err = r.launch(l, func(ctx context.Context, l *live) {
+	err = r.launch(l, func(ctx context.Context, l *runningRelease) {
 		ctx, cancel := context.WithTimeoutCause(app.WithPrincipal(ctx, who), deployTimeout, errTooSlow)
 		defer cancel()
 		r.conclude(l, r.goBack(ctx, l, p))
 	})
 	if err != nil {
-		return app.Deploy{}, err
+		return app.Release{}, err
 	}
 	if p.target.ByHand {
-		return l.record().Deploy, r.Hold(p.target.Members[0])
+		return l.record().Release, r.Hold(p.target.Members[0])
 	}
-	return l.record().Deploy, nil
+	return l.record().Release, nil
 }
 
 // goBack carries out a rollback, and waits for the rollouts.
-func (r *Runner) goBack(ctx context.Context, l *live, p rollback) error {
+func (r *Runner) goBack(ctx context.Context, l *runningRelease, p rollback) error {
 	if !p.RestoreData && slices.ContainsFunc(p.apps, func(e entry) bool { return e.After.App.WritesData() }) {
 		l.printf("The data in volumes isn't rolled back, and may have been changed since release %d.", p.target.Number)
 	}
@@ -438,7 +438,7 @@ func (r *Runner) awaitStart(ctx context.Context, name string) error {
 }
 
 // restoreEntries makes the changes of a rollback. It only calls removeSurplus if one of them needs that.
-func (r *Runner) restoreEntries(ctx context.Context, l *live, p rollback, removeSurplus func() error) error {
+func (r *Runner) restoreEntries(ctx context.Context, l *runningRelease, p rollback, removeSurplus func() error) error {
 	var blocked journal
 	for _, e := range slices.Concat(p.others, p.apps) {
 		err := r.restoreEntry(ctx, l, e)
@@ -466,7 +466,7 @@ func (r *Runner) restoreEntries(ctx context.Context, l *live, p rollback, remove
 }
 
 // restoreEntry makes one change of a rollback.
-func (r *Runner) restoreEntry(ctx context.Context, l *live, e entry) error {
+func (r *Runner) restoreEntry(ctx context.Context, l *runningRelease, e entry) error {
 	err := r.journaled(l, []subject{e.subject}, func() error {
 		if e.Type != ofApp || e.Before.App == nil {
 			return r.put(ctx, e.subject, *e.After)

@@ -55,12 +55,12 @@ const (
 // A Request describes a deploy to run.
 type Request struct {
 	Project string
-	Name    string // see app.Deploy.Name; empty: Project
+	Name    string // see app.Release.Name; empty: Project
 	User    string
 	UserID  string // empty: whoever has that name now
-	Trigger app.DeployTrigger
+	Trigger app.ReleaseTrigger
 
-	Repository, Commit, Subject string // see app.Deploy
+	Repository, Commit, Subject string // see app.Release
 
 	// For a preview:
 	Branch  string // the deploy is refused unless Project is the preview of this branch
@@ -74,8 +74,8 @@ type Request struct {
 	Tar  func(ctx context.Context, w io.Writer) error
 	Path string // of a directory or a file in there; empty: the top
 
-	Variables app.VariablesChange // to the project's variables; stored if the deploy succeeds
-	again     *app.ReleaseSource  // deployed in place of the files; set in the deploy's turn
+	Variables    app.VariablesChange // to the project's variables; stored if the deploy succeeds
+	storedSource *app.ReleaseSource  // deployed in place of the files; set in the deploy's turn
 
 	beforeEdit map[string]string // of an edit: the files that the current release must still have
 
@@ -134,9 +134,9 @@ type Runner struct {
 	plans, previewTurns            ratelimit.Slots[struct{}]
 	turns, rehearsalTurns          turns
 
-	mu           sync.Mutex              // guards running, reservations, movedTags, builds, and additions to wg
-	running      map[string]*live        // by ID, including queued deploys
-	reservations map[string]*reservation // by the ID of their release
+	mu           sync.Mutex                 // guards running, reservations, movedTags, builds, and additions to wg
+	running      map[string]*runningRelease // by ID, including queued deploys
+	reservations map[string]*reservation    // by the ID of their release
 	movedTags    map[api.TagName]movedTag
 	builds       map[string]tagsBeforeBuild // by repository
 	wg           sync.WaitGroup
@@ -157,7 +157,7 @@ func Open(cfg Config) (*Runner, error) {
 		return nil, err
 	}
 
-	r := &Runner{cfg: cfg, records: records, serving: make(chan struct{}), running: map[string]*live{}}
+	r := &Runner{cfg: cfg, records: records, serving: make(chan struct{}), running: map[string]*runningRelease{}}
 	if r.variables, err = table.Open[variablesRow](cfg.Store, variablesKind); err != nil {
 		return nil, err
 	}
@@ -218,11 +218,11 @@ func IsCompose(names []string) bool { return source.HasComposeFile(names) }
 
 // Check returns an ErrForbidden unless a user can deploy to a project now.
 func (r *Runner) Check(user, project string) error {
-	_, err := r.caller(app.Deploy{User: user, Project: project})
+	_, err := r.caller(app.Release{User: user, Project: project})
 	return err
 }
 
-func (r *Runner) caller(d app.Deploy) (app.Principal, error) {
+func (r *Runner) caller(d app.Release) (app.Principal, error) {
 	who, err := r.user(d.User, d.UserID)
 	if err != nil {
 		return who, err
@@ -240,9 +240,9 @@ func (r *Runner) user(name, id string) (app.Principal, error) {
 	return who, nil
 }
 
-func newDeploy(req Request) app.Deploy {
+func newDeploy(req Request) app.Release {
 	subject, _, _ := strings.Cut(req.Subject, "\n")
-	return app.Deploy{
+	return app.Release{
 		ID:         app.NewOperationID(),
 		Project:    req.Project,
 		Name:       cmp.Or(req.Name, req.Project),
@@ -252,13 +252,13 @@ func newDeploy(req Request) app.Deploy {
 		Commit:     req.Commit,
 		Subject:    excerpt(subject, maxSubjectBytes),
 		UserID:     req.UserID,
-		State:      app.DeployQueued,
+		State:      app.ReleaseQueued,
 		CreatedAt:  time.Now().UTC(),
 	}
 }
 
 // describe returns a new deploy for req, or why it is refused.
-func (r *Runner) describe(req Request) (app.Deploy, error) {
+func (r *Runner) describe(req Request) (app.Release, error) {
 	d := newDeploy(req)
 	if err := (app.Project{Name: d.Project}).Validate(); err != nil {
 		return d, err
@@ -285,11 +285,11 @@ func (r *Runner) describe(req Request) (app.Deploy, error) {
 // Run deploys, and writes the output to out, which may be nil, in whole lines. The error isn't part of the output, and
 // is nil only if the deploy has succeeded. If ctx ends, the deploy is cancelled. A refused deploy has no ID, and leaves
 // no record.
-func (r *Runner) Run(ctx context.Context, req Request, out io.Writer) (app.Deploy, error) {
+func (r *Runner) Run(ctx context.Context, req Request, out io.Writer) (app.Release, error) {
 	d, l, err := r.start(req)
 	if err != nil {
 		d.ID = ""
-		d.State = app.DeployFailed
+		d.State = app.ReleaseFailed
 		d.Error = err.Error()
 		d.Temporary = isTemporary(err)
 		return d, err
@@ -305,7 +305,7 @@ func (r *Runner) Run(ctx context.Context, req Request, out io.Writer) (app.Deplo
 		}
 
 		switch {
-		case part.Deploy.State == app.DeploySucceeded:
+		case part.Deploy.State == app.ReleaseSucceeded:
 			return part.Deploy, nil
 		case part.Deploy.ID != "":
 			return part.Deploy, errors.New(part.Deploy.Error)
@@ -315,16 +315,16 @@ func (r *Runner) Run(ctx context.Context, req Request, out io.Writer) (app.Deplo
 }
 
 // Start is Run in the background. ended is closed at the end of the deploy, or of the term.
-func (r *Runner) Start(req Request) (d app.Deploy, ended <-chan struct{}, err error) {
+func (r *Runner) Start(req Request) (d app.Release, ended <-chan struct{}, err error) {
 	d, l, err := r.start(req)
 	if err != nil {
-		return app.Deploy{}, nil, err
+		return app.Release{}, nil, err
 	}
 	return d, l.done, nil
 }
 
 // start records a deploy, and runs it in the background.
-func (r *Runner) start(req Request) (app.Deploy, *live, error) {
+func (r *Runner) start(req Request) (app.Release, *runningRelease, error) {
 	d, err := r.describe(req)
 	if err != nil {
 		return d, nil, err
@@ -333,18 +333,18 @@ func (r *Runner) start(req Request) (app.Deploy, *live, error) {
 		return d, nil, err
 	}
 
-	l, err := r.newLive(record{Deploy: d})
+	l, err := r.newLive(record{Release: d})
 	if err != nil {
 		return d, nil, err
 	}
-	if err := r.launch(l, func(ctx context.Context, l *live) { r.deploy(ctx, req, l) }); err != nil {
+	if err := r.launch(l, func(ctx context.Context, l *runningRelease) { r.deploy(ctx, req, l) }); err != nil {
 		return d, nil, err
 	}
-	return l.record().Deploy, l, nil
+	return l.record().Release, l, nil
 }
 
 // awaitSource waits for the turn of a deploy, checks that req is still possible then, and returns the result of sourceFor.
-func (r *Runner) awaitSource(ctx context.Context, req Request, l *live) (*app.ReleaseSource, error) {
+func (r *Runner) awaitSource(ctx context.Context, req Request, l *runningRelease) (*app.ReleaseSource, error) {
 	if err := r.awaitTurn(ctx, l); err != nil {
 		return nil, err
 	}
@@ -354,22 +354,22 @@ func (r *Runner) awaitSource(ctx context.Context, req Request, l *live) (*app.Re
 	if err := r.checkEdit(req); err != nil {
 		return nil, err
 	}
-	return r.sourceFor(l.record().Deploy)
+	return r.sourceFor(l.record().Release)
 }
 
 // deploy waits for its turn, runs the engine, and records the result.
-func (r *Runner) deploy(ctx context.Context, req Request, l *live) {
+func (r *Runner) deploy(ctx context.Context, req Request, l *runningRelease) {
 	defer l.endTurn()
 
-	d := l.record().Deploy
+	d := l.record().Release
 	var err error
-	if req.again, err = r.awaitSource(ctx, req, l); err != nil {
+	if req.storedSource, err = r.awaitSource(ctx, req, l); err != nil {
 		r.finish(l, err)
 		return
 	}
 
 	l.variables = req.Variables
-	l.again = req.again
+	l.storedSource = req.storedSource
 	r.mu.Lock()
 	l.started = true
 	r.mu.Unlock()
@@ -398,7 +398,7 @@ func (r *Runner) deploy(ctx context.Context, req Request, l *live) {
 
 // awaitTurn returns when l has its project's claim, and may run beside the deploys of other projects. The caller must call l.endTurn,
 // also after an error.
-func (r *Runner) awaitTurn(ctx context.Context, l *live) error {
+func (r *Runner) awaitTurn(ctx context.Context, l *runningRelease) error {
 	select {
 	case <-r.serving:
 	case <-ctx.Done():
@@ -411,7 +411,7 @@ func (r *Runner) awaitTurn(ctx context.Context, l *live) error {
 	}
 	l.turn = releaseClaim
 
-	d := l.record().Deploy
+	d := l.record().Release
 	defer time.AfterFunc(time.Second, func() { l.printf("Waiting for the deploys of other projects to finish…") }).Stop()
 	releaseSlot, err := r.acquireTurn(ctx, d)
 	if err != nil {
@@ -427,15 +427,15 @@ func (r *Runner) awaitTurn(ctx context.Context, l *live) error {
 }
 
 // Fail records a deploy that failed before starting.
-func (r *Runner) Fail(req Request, why error) app.Deploy {
+func (r *Runner) Fail(req Request, why error) app.Release {
 	d, err := r.describe(req)
 	if errors.Is(err, app.ErrInvalid) {
 		d.ID = ""
-		d.State = app.DeployFailed
+		d.State = app.ReleaseFailed
 		d.Error = err.Error()
 		return d
 	}
-	return r.finish(&live{rec: record{Deploy: d}}, why)
+	return r.finish(&runningRelease{rec: record{Release: d}}, why)
 }
 
 // Plan returns the changes that Run would make, without building or changing anything. Problems with the files are

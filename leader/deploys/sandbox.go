@@ -46,12 +46,12 @@ const resultPath = "/deploy/result"
 // A job is the order that the child reads from standard input. The child stops when that input is closed. The files
 // come as file descriptor 3.
 type job struct {
-	Deploy         app.Deploy
+	Deploy         app.Release
 	Path           string
 	Images         map[string]string // see Request
 	NoFiles        bool
 	Variables      app.ProjectVariables
-	Again          *app.ReleaseSource // see Request.again
+	StoredSource   *app.ReleaseSource // see Request.again
 	Prune, Preview bool
 	Reset          bool
 	Rehearse       *bool
@@ -75,7 +75,7 @@ type childError struct{ result }
 func (e *childError) Error() string { return e.result.Error }
 
 // runChild runs the engine in a child process. For a preview, the child only plans.
-func (r *Runner) runChild(ctx context.Context, d app.Deploy, req Request, out io.Writer, preview bool) (result, error) {
+func (r *Runner) runChild(ctx context.Context, d app.Release, req Request, out io.Writer, preview bool) (result, error) {
 	vars, err := r.variablesFor(d, req)
 	if err != nil {
 		return result{}, err
@@ -96,7 +96,7 @@ func (r *Runner) runChild(ctx context.Context, d app.Deploy, req Request, out io
 	rehearsal := &rehearsalHost{runner: r, deploy: d, out: out}
 	link := &childLink{api: r.api, rehearsal: rehearsal}
 	requests := server.WithInternalCaller(volumes.KeepingData(r.term), func() (app.Principal, error) {
-		return rehearsal.admit(r.callerFor(d, req.again))
+		return rehearsal.admit(r.callerFor(d, req.storedSource))
 	})
 	srv := &http.Server{
 		Handler:           link,
@@ -124,17 +124,17 @@ func (r *Runner) runChild(ctx context.Context, d app.Deploy, req Request, out io
 	})
 
 	j := job{
-		Deploy:    d,
-		Path:      req.Path,
-		Variables: vars,
-		Again:     req.again,
-		Images:    req.Images,
-		NoFiles:   req.NoFiles,
-		Prune:     req.Prune,
-		Reset:     req.Reset,
-		Rehearse:  req.Rehearse,
-		Preview:   preview,
-		Hold:      r.holdFor(d, req),
+		Deploy:       d,
+		Path:         req.Path,
+		Variables:    vars,
+		StoredSource: req.storedSource,
+		Images:       req.Images,
+		NoFiles:      req.NoFiles,
+		Prune:        req.Prune,
+		Reset:        req.Reset,
+		Rehearse:     req.Rehearse,
+		Preview:      preview,
+		Hold:         r.holdFor(d, req),
 	}
 	err = runProcess(ctx, root, j, files, out)
 	cause := context.Cause(ctx)

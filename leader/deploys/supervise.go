@@ -18,9 +18,9 @@ import (
 var errClientLeft = errors.New("the release was interrupted before it had made all changes")
 
 // Begin implements server.Deploys.
-func (r *Runner) Begin(ctx context.Context, req app.ReleaseRequest) (app.Deploy, error) {
+func (r *Runner) Begin(ctx context.Context, req app.ReleaseRequest) (app.Release, error) {
 	if err := validateRelease(req); err != nil {
-		return app.Deploy{}, err
+		return app.Release{}, err
 	}
 
 	who := app.PrincipalFromContext(ctx)
@@ -39,7 +39,7 @@ func (r *Runner) Begin(ctx context.Context, req app.ReleaseRequest) (app.Deploy,
 	switch d, l, isLive := r.find(id); {
 	case isLive: // the engine runs on the brain, or the request is repeated
 		if !l.enter() { // its source may have got its author already
-			return app.Deploy{}, errEnded(d)
+			return app.Release{}, errEnded(d)
 		}
 		defer l.changing.Done()
 
@@ -50,41 +50,41 @@ func (r *Runner) Begin(ctx context.Context, req app.ReleaseRequest) (app.Deploy,
 		}
 		return d, r.protectData(ctx, l, req.Data)
 	case d.ID != "" || who.Deploy != nil:
-		return app.Deploy{}, errEnded(d)
+		return app.Release{}, errEnded(d)
 	}
 
-	rec := record{Deploy: app.Deploy{
+	rec := record{Release: app.Release{
 		ID:      id,
 		Project: req.Project,
 		Name:    cmp.Or(req.Name, req.Project),
 		Trigger: req.Trigger,
 		User:    who.Name,
 		UserID:  who.ID,
-		State:   app.DeployRunning,
+		State:   app.ReleaseRunning,
 	}}
 	describe(&rec)
 	if len(rec.Apps) == 0 && r.current(rec.Project, rec.Name).SourceDigest == rec.SourceDigest {
-		return app.Deploy{}, nil
+		return app.Release{}, nil
 	}
 
 	rec.Converting = r.runningRevisions(req.Converting)
 	l, err := r.newLocal(ctx, rec)
 	if err != nil {
-		return app.Deploy{}, err
+		return app.Release{}, err
 	}
 	l.source = req.Source
 	if err := r.launch(l, r.supervise); err != nil {
-		return app.Deploy{}, err
+		return app.Release{}, err
 	}
 	if err := r.adoptTags(l); err != nil {
 		l.cancel(err)
-		return app.Deploy{}, err
+		return app.Release{}, err
 	}
 	if err := r.protectData(ctx, l, req.Data); err != nil {
 		l.cancel(err)
-		return app.Deploy{}, err
+		return app.Release{}, err
 	}
-	return l.record().Deploy, nil
+	return l.record().Release, nil
 }
 
 // maxDependencies limits the work that a release causes while the scheduler is locked.
@@ -129,7 +129,7 @@ func validateRelease(req app.ReleaseRequest) error {
 // Report implements server.Deploys.
 func (r *Runner) Report(ctx context.Context, id string, report app.ReleaseReport) error {
 	known := []app.ReleaseProgress{
-		app.ReleaseWorking, app.ReleaseSucceeded, app.ReleaseFailed, app.ReleaseSent, app.ReleaseAbandoned, app.ReleaseStopped,
+		app.ReportedWorking, app.ReportedSucceeded, app.ReportedFailed, app.ReportedSent, app.ReportedAbandoned, app.ReportedStopped,
 	}
 	if !slices.Contains(known, report.Progress) {
 		return app.Invalid("invalid progress %.40q: use one of %v", report.Progress, known)
@@ -145,7 +145,7 @@ func (r *Runner) Report(ctx context.Context, id string, report app.ReleaseReport
 		return r.checkSucceeded(id)
 	}
 	if x := l.executing(); x != nil { // which makes the last report itself
-		if report.Progress != app.ReleaseWorking {
+		if report.Progress != app.ReportedWorking {
 			x.interrupt()
 		}
 		return nil
@@ -154,10 +154,10 @@ func (r *Runner) Report(ctx context.Context, id string, report app.ReleaseReport
 }
 
 // deliver passes a report to a local release. The error is an ErrConflict if that has ended without success.
-func (r *Runner) deliver(ctx context.Context, l *live, report app.ReleaseReport) error {
+func (r *Runner) deliver(ctx context.Context, l *runningRelease, report app.ReleaseReport) error {
 	select {
 	case l.reports <- report:
-		if report.Progress != app.ReleaseSucceeded {
+		if report.Progress != app.ReportedSucceeded {
 			return nil
 		}
 		<-l.done // the client's next command must find the release
@@ -170,26 +170,26 @@ func (r *Runner) deliver(ctx context.Context, l *live, report app.ReleaseReport)
 
 // checkSucceeded returns an error unless a release that takes no more reports has succeeded.
 func (r *Runner) checkSucceeded(id string) error {
-	switch d, _ := r.Deploy(id); {
+	switch d, _ := r.Release(id); {
 	case !d.Ended():
 		return errStopping
-	case d.State != app.DeploySucceeded:
+	case d.State != app.ReleaseSucceeded:
 		return errEnded(d)
 	}
 	return nil
 }
 
 // awaitClient returns the last report of the client of l.
-func awaitClient(ctx context.Context, l *live) (app.ReleaseReport, error) {
+func awaitClient(ctx context.Context, l *runningRelease) (app.ReleaseReport, error) {
 	for {
 		select {
 		case report := <-l.reports:
-			if report.Progress != app.ReleaseWorking {
+			if report.Progress != app.ReportedWorking {
 				return report, nil
 			}
 		case <-time.After(app.ReleaseLease):
 			if l.executing() == nil {
-				return app.ReleaseReport{Progress: app.ReleaseAbandoned}, nil
+				return app.ReleaseReport{Progress: app.ReportedAbandoned}, nil
 			}
 		case <-ctx.Done():
 			return app.ReleaseReport{}, context.Cause(ctx)
@@ -198,20 +198,20 @@ func awaitClient(ctx context.Context, l *live) (app.ReleaseReport, error) {
 }
 
 // supervise ends a local release when its client is done or gone.
-func (r *Runner) supervise(ctx context.Context, l *live) {
+func (r *Runner) supervise(ctx context.Context, l *runningRelease) {
 	report, err := awaitClient(ctx, l)
 	j := l.seal()
 	rec := l.record()
 
 	switch {
-	case err != nil, report.Progress == app.ReleaseSucceeded:
-	case report.Progress == app.ReleaseFailed:
+	case err != nil, report.Progress == app.ReportedSucceeded:
+	case report.Progress == app.ReportedFailed:
 		err = errors.New(cmp.Or(report.Error, "the command has failed"))
-	case report.Progress == app.ReleaseSent, j.isComplete(rec):
+	case report.Progress == app.ReportedSent, j.isComplete(rec):
 		l.endTurn() // a canary may wait for days, and a deploy may be needed to repair a rollout
 		err = r.awaitVerdict(ctx, j)
 		l.edit(func(rec *record) { rec.Unattended = err != nil })
-	case report.Progress == app.ReleaseStopped:
+	case report.Progress == app.ReportedStopped:
 		r.finish(l, errClientLeft)
 		return
 	default:
@@ -246,13 +246,13 @@ func (r *Runner) awaitVerdict(ctx context.Context, j journal) error {
 // Change makes a release from the new images that change gives to apps, with the source of the previous release. It
 // returns the error of change, or an ErrConflict if another operation is changing the project. The rollouts go on in the
 // background, and if one of them fails, or change does, all apps go back. The caller checks the rights for the change.
-func (r *Runner) Change(ctx context.Context, req Request, apps []string, change func(context.Context) error) (app.Deploy, error) {
-	rec := record{Deploy: newDeploy(req), Planned: apps, Members: apps}
-	rec.State = app.DeployRunning
+func (r *Runner) Change(ctx context.Context, req Request, apps []string, change func(context.Context) error) (app.Release, error) {
+	rec := record{Release: newDeploy(req), Planned: apps, Members: apps}
+	rec.State = app.ReleaseRunning
 	rec.Apps = apps
 	l, err := r.newClaimed(ctx, rec)
 	if err != nil {
-		return app.Deploy{}, err
+		return app.Release{}, err
 	}
 	l.endTurn() // change may take long, and a deploy may be needed to repair it
 
@@ -260,7 +260,7 @@ func (r *Runner) Change(ctx context.Context, req Request, apps []string, change 
 	defer cancel(nil)
 
 	made := make(chan error, 1)
-	err = r.launch(l, func(ctx context.Context, l *live) {
+	err = r.launch(l, func(ctx context.Context, l *runningRelease) {
 		defer context.AfterFunc(ctx, func() { cancel(context.Cause(ctx)) })()
 		if err := <-made; err != nil {
 			r.conclude(l, err)
@@ -269,16 +269,16 @@ func (r *Runner) Change(ctx context.Context, req Request, apps []string, change 
 		r.conclude(l, r.awaitVerdict(ctx, l.seal()))
 	})
 	if err != nil {
-		return app.Deploy{}, err
+		return app.Release{}, err
 	}
 
 	err = r.changeImages(ctx, l, apps, change)
 	made <- err
-	return l.record().Deploy, err
+	return l.record().Release, err
 }
 
 // changeImages protects the data of the apps, calls change, and journals the images that it has replaced.
-func (r *Runner) changeImages(ctx context.Context, l *live, apps []string, change func(context.Context) error) error {
+func (r *Runner) changeImages(ctx context.Context, l *runningRelease, apps []string, change func(context.Context) error) error {
 	if err := r.protectData(ctx, l, r.dataUses(apps)); err != nil {
 		return err
 	}
@@ -324,7 +324,7 @@ func errBusy(project, id string) error {
 // an ErrConflict if the release hasn't succeeded, or a later release has changed one of its apps.
 func (r *Runner) revoke(id, crashed string, why error) error {
 	rec, _ := r.records.Get(id)
-	op, err := r.cfg.Operations.Begin(r.term, r.specOf(rec.Deploy, nil))
+	op, err := r.cfg.Operations.Begin(r.term, r.specOf(rec.Release, nil))
 	if err != nil {
 		return err
 	}
@@ -335,21 +335,21 @@ func (r *Runner) revoke(id, crashed string, why error) error {
 
 	rec, _ = r.records.Get(id)
 	buildsOnIt := func(later record) bool {
-		isInForce := later.State == app.DeploySucceeded || later.State == app.DeployRunning
+		isInForce := later.State == app.ReleaseSucceeded || later.State == app.ReleaseRunning
 		sharesApp := slices.ContainsFunc(later.Apps, func(name string) bool { return slices.Contains(rec.Apps, name) })
 		return later.Number > rec.Number && isInForce && sharesApp
 	}
-	if rec.State != app.DeploySucceeded || slices.ContainsFunc(r.recordsOf(rec.Project), buildsOnIt) {
+	if rec.State != app.ReleaseSucceeded || slices.ContainsFunc(r.recordsOf(rec.Project), buildsOnIt) {
 		return app.Conflict("release %d of %s is no longer in effect", rec.Number, rec.Project)
 	}
 
-	rec.State = app.DeployRunning
+	rec.State = app.ReleaseRunning
 	rec.EndedAt = time.Time{}
 	rec.Crashed = crashed
 	rec.Unattended = true
 	rec.Failure = excerpt(why.Error(), maxErrorBytes)
-	l := &live{rec: rec, op: op}
-	if err := r.reopen(l, func(_ context.Context, l *live) { r.conclude(l, why) }); err != nil {
+	l := &runningRelease{rec: rec, op: op}
+	if err := r.reopen(l, func(_ context.Context, l *runningRelease) { r.conclude(l, why) }); err != nil {
 		return err
 	}
 	<-l.done

@@ -107,7 +107,7 @@ func (r *Runner) rememberMove(release, project string, e entry) {
 }
 
 // adoptTags adds the tags that were moved for l to its journal.
-func (r *Runner) adoptTags(l *live) error {
+func (r *Runner) adoptTags(l *runningRelease) error {
 	id := l.record().ID
 	own := map[subject]entry{}
 	r.mu.Lock()

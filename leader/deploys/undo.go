@@ -15,7 +15,7 @@ import (
 const revertTimeout = 2 * time.Minute
 
 // undo takes back the changes of a failed release, and returns the apps that go back to another revision.
-func (r *Runner) undo(l *live) (rolling []string) {
+func (r *Runner) undo(l *runningRelease) (rolling []string) {
 	j := r.withoutRevoked(l, l.seal())
 	rec := l.record()
 
@@ -66,7 +66,7 @@ func (r *Runner) undo(l *live) (rolling []string) {
 	return rolling
 }
 
-func (r *Runner) removeNewApp(ctx context.Context, l *live, name string, apps journal) {
+func (r *Runner) removeNewApp(ctx context.Context, l *runningRelease, name string, apps journal) {
 	s, err := r.cfg.Apps.Status(name)
 	if err == nil {
 		r.guardPredecessors(ctx, s, apps, &l.output)
@@ -97,18 +97,18 @@ func (e entry) isNeededBy(apps []reversal) bool {
 }
 
 // undoEntry restores a secret, a drain or a tag, unless somebody else has changed it.
-func (r *Runner) undoEntry(ctx context.Context, l *live, e entry) {
+func (r *Runner) undoEntry(ctx context.Context, l *runningRelease, e entry) {
 	now := r.read(l.record().Project, e.subject)
 	if now.version() != e.written(now).version() || now.version() == e.Before.version() {
 		return
 	}
 	if drain := e.Before.Drain; drain != nil && drain.Owner.Name != "" {
-		if _, err := r.caller(app.Deploy{User: drain.Owner.Name, UserID: drain.Owner.ID, Project: app.ProjectOf(e.Name)}); err != nil {
+		if _, err := r.caller(app.Release{User: drain.Owner.Name, UserID: drain.Owner.ID, Project: app.ProjectOf(e.Name)}); err != nil {
 			e.Before = state{} // it would have ended when its user left
 		}
 	}
 
-	switch err := r.revertEntry(ctx, l.record().Deploy, e); {
+	switch err := r.revertEntry(ctx, l.record().Release, e); {
 	case e.Type == ofSecret && errors.Is(err, app.ErrConflict): // it is new, and a revision still refers to it
 	case err != nil:
 		l.printf("warning: %s can't be reverted: %v", e.subject, err)
@@ -120,7 +120,7 @@ func (r *Runner) undoEntry(ctx context.Context, l *live, e entry) {
 }
 
 // revertEntry puts back what an entry has replaced, if the user of d may do that.
-func (r *Runner) revertEntry(ctx context.Context, d app.Deploy, e entry) error {
+func (r *Runner) revertEntry(ctx context.Context, d app.Release, e entry) error {
 	if err := r.checkUndoEntry(ctx, d, e); err != nil {
 		return err
 	}
@@ -128,7 +128,7 @@ func (r *Runner) revertEntry(ctx context.Context, d app.Deploy, e entry) error {
 }
 
 // checkUndoEntry returns an error unless the failure of d may restore a secret, a drain or a tag.
-func (r *Runner) checkUndoEntry(ctx context.Context, d app.Deploy, e entry) error {
+func (r *Runner) checkUndoEntry(ctx context.Context, d app.Release, e entry) error {
 	switch drain := e.Before.Drain; {
 	case e.Before.Tag != nil:
 		return r.cfg.Registry.CheckRestoreTag(ctx, r.userOrProject(d), *e.Before.Tag)
@@ -171,10 +171,10 @@ func (r *Runner) restoreApp(ctx context.Context, name string, choose func(now ap
 }
 
 // undoApp carries out the reversal of an app that existed before the release.
-func (r *Runner) undoApp(ctx context.Context, l *live, p reversal) error {
+func (r *Runner) undoApp(ctx context.Context, l *runningRelease, p reversal) error {
 	switch {
 	case p.recreate:
-		if err := r.checkRecreate(l.record().Deploy, *p.Before.App); err != nil {
+		if err := r.checkRecreate(l.record().Release, *p.Before.App); err != nil {
 			return err
 		}
 		if err := r.put(ctx, p.subject, p.Before); err != nil {
@@ -208,7 +208,7 @@ func (r *Runner) undoApp(ctx context.Context, l *live, p reversal) error {
 
 // checkRecreate returns an error unless a release may bring back an app that it has removed. An editor may remove an app
 // that mounts a user's directory, and could then change its secrets or enter its network.
-func (r *Runner) checkRecreate(d app.Deploy, a app.App) error {
+func (r *Runner) checkRecreate(d app.Release, a app.App) error {
 	return r.cfg.Scheduler.Mounts(d.Project).CheckEntry(r.userOrProject(d), &a)
 }
 

@@ -248,17 +248,17 @@ func (r *Runner) unusedVariables() (projects []string) {
 }
 
 // commitVariables stores the variables of a release that is about to succeed, and gives its source an author.
-func (r *Runner) commitVariables(l *live) error {
-	d := l.record().Deploy
+func (r *Runner) commitVariables(l *runningRelease) error {
+	d := l.record().Release
 	var remembered *app.Remembered
 	var source app.ReleaseSource
-	if own := l.content().source; own != nil && (d.Trigger.BringsSource() || l.again != nil) {
+	if own := l.content().source; own != nil && (d.Trigger.BringsSource() || l.storedSource != nil) {
 		source = *own
 		remembered = source.Remembered
 		source.Remembered = nil
 		source.Author = app.SourceAuthor{User: d.User, UserID: d.UserID, Trigger: d.Trigger, Repository: d.Repository, Commit: d.Commit}
-		if l.again != nil {
-			source.Author = l.again.Author
+		if l.storedSource != nil {
+			source.Author = l.storedSource.Author
 		}
 		l.setSource(&source)
 	}
@@ -314,7 +314,7 @@ func checkRemovals(who app.Principal, project string, vars app.ProjectVariables)
 }
 
 // restoreVariables undoes commitVariables for a release that has failed since, unless somebody has made another change.
-func (r *Runner) restoreVariables(d app.Deploy) {
+func (r *Runner) restoreVariables(d app.Release) {
 	err := r.variables.Change(func(changes map[string]*variablesRow) error {
 		if row, _ := r.variables.Get(d.Project); row.Release == d.ID {
 			changes[d.Project] = &variablesRow{ProjectVariables: row.Before, HadAdminValue: row.HadAdminValue}

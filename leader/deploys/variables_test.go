@@ -37,8 +37,8 @@ func runnerWithEditors(t *testing.T) *Runner {
 // deployDir ends a local release that has taken DIR from the shell, unless value is empty.
 func deployDir(t *testing.T, r *Runner, project, user, value string) {
 	t.Helper()
-	l := &live{source: &app.ReleaseSource{Remembered: &app.Remembered{}}}
-	l.rec.Deploy = app.Deploy{ID: "id", Project: project, User: user, UserID: user, Trigger: app.TriggerUp}
+	l := &runningRelease{source: &app.ReleaseSource{Remembered: &app.Remembered{}}}
+	l.rec.Release = app.Release{ID: "id", Project: project, User: user, UserID: user, Trigger: app.TriggerUp}
 	if value != "" {
 		l.source.Remembered.Values = []app.Variable{{Name: "DIR", Value: value}}
 	}
@@ -98,7 +98,7 @@ func TestVariablesOfARepositoryOfVersion020(t *testing.T) {
 	}
 	for name, tt := range map[string]struct {
 		user, repository string
-		again            *app.ReleaseSource
+		storedSource     *app.ReleaseSource
 		want             string
 	}{
 		"its owner":          {"ann", url, nil, "1"},
@@ -108,7 +108,8 @@ func TestVariablesOfARepositoryOfVersion020(t *testing.T) {
 		"the owner's source": {"bob", "", sourceOf("ann"), "1"},
 		"another's source":   {"admin", "", sourceOf("bob"), ""},
 	} {
-		vars, err := r.variablesFor(app.Deploy{Project: "shop", User: tt.user, Repository: tt.repository}, Request{again: tt.again})
+		d := app.Release{Project: "shop", User: tt.user, Repository: tt.repository}
+		vars, err := r.variablesFor(d, Request{storedSource: tt.storedSource})
 		if err != nil || vars.Env()["OLD"] != tt.want {
 			t.Errorf("%s: got %v and %v", name, vars.Env(), err)
 		}

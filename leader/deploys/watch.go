@@ -92,7 +92,7 @@ func (w *crashWatch) isOver(now time.Time) bool {
 
 // startWatch watches a release in the background, if it has anything to watch. The caller must be Serve, or count in r.wg.
 func (r *Runner) startWatch(rec record) {
-	if rec.State != app.DeploySucceeded || len(rec.Watched) == 0 || time.Since(rec.EndedAt) > maxWatchGap {
+	if rec.State != app.ReleaseSucceeded || len(rec.Watched) == 0 || time.Since(rec.EndedAt) > maxWatchGap {
 		return
 	}
 
@@ -151,7 +151,7 @@ func (r *Runner) endWatch(id string) {
 
 // failCrashedApp takes back the app for which a release was revoked, if it has snapshots. As after any failed update, its
 // former version doesn't start unasked on data that has changed.
-func (r *Runner) failCrashedApp(ctx context.Context, l *live) {
+func (r *Runner) failCrashedApp(ctx context.Context, l *runningRelease) {
 	rec := l.record()
 	a := r.appNow(rec.Crashed)
 	if a == nil || a.Rollout == nil || a.Rollout.Data.Snapshot == "" {

@@ -49,7 +49,7 @@ func TestAppsToWatch(t *testing.T) {
 	old := &app.App{}
 	for name, tt := range map[string]struct {
 		before        state
-		trigger       app.DeployTrigger
+		trigger       app.ReleaseTrigger
 		isFirst, want bool
 	}{
 		"update":           {before: state{App: old, Running: true}, trigger: app.TriggerUp, want: true},
@@ -60,7 +60,7 @@ func TestAppsToWatch(t *testing.T) {
 		"added by up":      {trigger: app.TriggerUp},
 		"the first deploy": {trigger: app.TriggerPush, isFirst: true},
 	} {
-		rec := record{Deploy: app.Deploy{Trigger: tt.trigger}, Revisions: map[string]uint64{"web": 2}}
+		rec := record{Release: app.Release{Trigger: tt.trigger}, Revisions: map[string]uint64{"web": 2}}
 		j := journal{{subject: subject{ofApp, "web"}, Before: tt.before, After: &state{App: &app.App{}}}}
 		if got := appsToWatch(rec, j, tt.isFirst); (len(got) > 0) != tt.want {
 			t.Errorf("%s: got %v, want watched: %v", name, got, tt.want)

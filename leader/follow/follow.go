@@ -35,7 +35,7 @@ type Follower struct {
 	Emit      func(app.Event)
 	Log       *slog.Logger
 
-	Deploys func(project string) []app.Deploy // returns the brain's running and past deploys
+	Releases func(project string) []app.Release // returns the brain's running and past deploys
 
 	// Release calls change, which gives the named apps the version v, as a release of a's set. If change or one of the
 	// rollouts fails, all apps go back. The error is app.ErrConflict if the project is busy.
@@ -63,7 +63,7 @@ type project struct {
 type question struct {
 	running, rejected   app.ImageVersion // the app's version, and the last that was rolled back; without At
 	pattern             string
-	isService           bool   // a managed service only changes its major version in an upgrade
+	isService           bool   // a managed database only changes its major version in an upgrade
 	platforms           string // see platformsOf
 	restricted, limited bool   // as in app.Principal
 	mayPull             bool   // an image of the cluster to which the asker has access
@@ -199,7 +199,7 @@ func (p *project) step(ctx context.Context, a app.App) error {
 }
 
 func (p *project) isDeploying() bool {
-	return slices.ContainsFunc(p.Deploys(p.name), func(d app.Deploy) bool { return !d.Ended() })
+	return slices.ContainsFunc(p.Releases(p.name), func(d app.Release) bool { return !d.Ended() })
 }
 
 // settings returns the settings of an app, or else of its project.
@@ -295,7 +295,7 @@ func (p *project) latestVersion(ctx context.Context, a *app.App, f app.Follow, r
 		rejected:   lastRejected(a, p.services(a)),
 		restricted: !rights.IsAdmin(),
 		limited:    !rights.HasAllProjects(),
-		isService:  a.IsService(),
+		isService:  a.IsDatabase(),
 	}
 	if repo, own := app.ClusterRepo(a.Image); own {
 		q.mayPull = rights.MayPull(repo, p.Images.ImageOwners)

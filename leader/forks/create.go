@@ -185,7 +185,7 @@ func (m *Manager) makeWay(ctx context.Context, parent, name string) error {
 	}
 
 	isOthers := f.IsRemoved() && !app.PrincipalFromContext(ctx).HasProject(f.Parent)
-	if isOthers || m.cfg.Deploys.HasProject(name) || m.cfg.Services.HasProject(name) {
+	if isOthers || m.cfg.Deploys.HasProject(name) || m.cfg.Databases.HasProject(name) {
 		return fmt.Errorf("the project %s %w: choose another name for the fork", name, app.ErrExists)
 	}
 	return m.cfg.CheckUnused(ctx, parent, name)
@@ -195,7 +195,7 @@ func (m *Manager) makeWay(ctx context.Context, parent, name string) error {
 func (o order) derive() (apps []app.App, leftOut []string) {
 	for _, original := range o.apps {
 		a, lost := fork.Derive(o.project, original)
-		if o.project.Fork.Source.Empty && !a.IsService() {
+		if o.project.Fork.Source.Empty && !a.IsDatabase() {
 			continue
 		}
 		apps = append(apps, a)
@@ -225,7 +225,7 @@ func (m *Manager) create(ctx context.Context, o order) error {
 	}
 
 	apps, leftOut := o.derive()
-	if apps, err = m.cfg.Services.Fork(ctx, o.project, apps); err != nil {
+	if apps, err = m.cfg.Databases.Fork(ctx, o.project, apps); err != nil {
 		return err
 	}
 	if err := m.cfg.Images.Fork(o.project, apps); err != nil {
@@ -378,7 +378,7 @@ func (m *Manager) scrub(ctx context.Context, o order, apps []app.App) error {
 // install replaces the apps of a fork with stopped ones, and deletes their logs, which may quote data from before the scrub.
 func (m *Manager) install(ctx context.Context, name string, apps []app.App) error {
 	names := m.cfg.Scheduler.AppNames(name)
-	err := m.cfg.Scheduler.ReplaceForkApps(app.WithPrincipal(ctx, app.System()), name, m.cfg.Services.WithForkArgs(apps))
+	err := m.cfg.Scheduler.ReplaceForkApps(app.WithPrincipal(ctx, app.System()), name, m.cfg.Databases.WithForkArgs(apps))
 	for _, full := range append(names, m.cfg.Scheduler.AppNames(name)...) {
 		m.cfg.ForgetLogs(full)
 	}
@@ -400,7 +400,7 @@ func (m *Manager) copyReleases(ctx context.Context, o order) error {
 
 	var apps []app.App
 	for _, a := range m.appsIn(o.project.Name) {
-		if !a.IsService() { // its password is in its data
+		if !a.IsDatabase() { // its password is in its data
 			a = fork.WithVariables(o.replacements.InApp(a), vars.ForkEnv())
 		}
 		apps = append(apps, a)

@@ -50,7 +50,7 @@ type Config struct {
 	Sessions  server.ExecSessions
 	Images    *images.Images
 	Deploys   *deploys.Runner
-	Services  *databases.Manager
+	Databases *databases.Manager
 	Data      *volumetransfer.Backups
 
 	Operations *operations.Runner

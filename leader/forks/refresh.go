@@ -82,7 +82,7 @@ func (m *Manager) Refresh(ctx context.Context, name string, source app.ForkSourc
 
 func (m *Manager) checkRefresh(name string, seen *app.Fork) error {
 	rec, _ := m.records.Get(name)
-	isDeploying := slices.ContainsFunc(m.cfg.Deploys.Deploys(name), func(d app.Deploy) bool { return !d.Ended() })
+	isDeploying := slices.ContainsFunc(m.cfg.Deploys.Releases(name), func(d app.Release) bool { return !d.Ended() })
 	switch {
 	case !seen.IsSettled() || isDeploying || m.cfg.Scheduler.Project(name).Fork != seen:
 		return app.Conflict("the fork %s is being changed: try again when that has ended", name)
@@ -95,7 +95,7 @@ func (m *Manager) checkRefresh(name string, seen *app.Fork) error {
 
 // checkData returns an error unless the apps of a fork, which was as before says, can run on the data that o gives it.
 func (m *Manager) checkData(o order, before *app.Fork) error {
-	if err := m.cfg.Services.CheckRefresh(o.project); err != nil {
+	if err := m.cfg.Databases.CheckRefresh(o.project); err != nil {
 		return err
 	}
 	return fork.CheckRefresh(o.project, before.Data, m.ownApps(o.project.Name), o.apps)

@@ -152,7 +152,7 @@ func (m *Manager) empty(ctx context.Context, name string) error {
 		errs = append(errs, m.cfg.Secrets.RemoveSecret(ctx, s.Name))
 	}
 
-	errs = append(errs, m.cfg.Services.Purge(name), m.cfg.Deploys.Purge(name), m.cfg.Images.Purge(ctx, name))
+	errs = append(errs, m.cfg.Databases.Purge(name), m.cfg.Deploys.Purge(name), m.cfg.Images.Purge(ctx, name))
 	return errors.Join(slices.DeleteFunc(errs, func(err error) bool { return errors.Is(err, app.ErrNotFound) })...)
 }
 

@@ -139,10 +139,10 @@ func (s *Set) update(ctx context.Context, project, branch string) {
 		Repository: now.remote.URL,
 		Commit:     now.remote.Commits[branch],
 	}
-	err = s.try(ctx, listed, func(ctx context.Context) (app.Deploy, error) {
+	err = s.try(ctx, listed, func(ctx context.Context) (app.Release, error) {
 		req, remove, err := s.cfg.Repositories.Download(ctx, project, branch)
 		if err != nil {
-			return app.Deploy{}, err
+			return app.Release{}, err
 		}
 		defer remove()
 		return s.deploy(ctx, req, io.Discard)

@@ -21,11 +21,11 @@ const (
 
 // A record ties a preview to its branch. It's stored before the fork is created, and deleted once the fork expires or is being removed.
 type record struct {
-	Project    string            `json:"project"`
-	Branch     string            `json:"branch"`
-	Trigger    app.DeployTrigger `json:"trigger"`
-	Repository string            `json:"repository"` // see app.Deploy
-	Set        string            `json:"set"`        // the app.Deploy.Name in the parent
+	Project    string             `json:"project"`
+	Branch     string             `json:"branch"`
+	Trigger    app.ReleaseTrigger `json:"trigger"`
+	Repository string             `json:"repository"` // see app.Release
+	Set        string             `json:"set"`        // the app.Release.Name in the parent
 
 	Commit  string    `json:"commit"`
 	Tries   int       `json:"tries"`
@@ -139,7 +139,7 @@ func checkData(parent app.Project, repository string, data []app.ForkedData) err
 }
 
 // describe returns the state of a preview from its record, its fork and that fork's newest release, each of which may be zero.
-func describe(r record, f app.ForkStatus, d app.Deploy, isBusy bool) app.Preview {
+func describe(r record, f app.ForkStatus, d app.Release, isBusy bool) app.Preview {
 	p := app.Preview{
 		Fork:      f.Name,
 		Trigger:   r.Trigger,
@@ -159,7 +159,7 @@ func describe(r record, f app.ForkStatus, d app.Deploy, isBusy bool) app.Preview
 		p.State = app.PreviewRemoved
 	case d.ID == "" || d.Trigger == app.TriggerFork:
 		p.State = app.PreviewWaiting
-	case d.State != app.DeploySucceeded:
+	case d.State != app.ReleaseSucceeded:
 		p.Problem = deployProblem(d)
 	default:
 		p.State = app.PreviewReady
@@ -172,6 +172,6 @@ func forkProblem(name string) string {
 	return "its fork has failed: 'ltc fork show " + name + "' says why"
 }
 
-func deployProblem(d app.Deploy) string {
+func deployProblem(d app.Release) string {
 	return "its deploy didn't succeed: 'ltc release show " + d.ID + "' says why"
 }

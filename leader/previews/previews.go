@@ -92,10 +92,10 @@ func (s *Set) List(project string) []app.Preview {
 }
 
 func (s *Set) describe(now situation, branch string) app.Preview {
-	var newest app.Deploy
+	var newest app.Release
 	f, missing := s.cfg.Forks.Get(context.Background(), now.forks[branch].Name)
 	if missing == nil {
-		newest = append(s.cfg.Deploys.Deploys(f.Name), app.Deploy{})[0]
+		newest = append(s.cfg.Deploys.Releases(f.Name), app.Release{})[0]
 	}
 
 	k := key(now.parent.Name, branch)
@@ -151,7 +151,7 @@ func (s *Set) Provide(ctx context.Context, project string, r app.PreviewRequest)
 func (s *Set) provideFork(ctx context.Context, now situation, branch string, ttl app.Duration) (f app.ForkStatus, err error) {
 	settings := now.parent.Forks.Previews
 	if p, exists := now.forks[branch]; exists {
-		wasUsed := slices.ContainsFunc(s.cfg.Deploys.Deploys(p.Name), func(d app.Deploy) bool { return d.Trigger.BringsSource() })
+		wasUsed := slices.ContainsFunc(s.cfg.Deploys.Releases(p.Name), func(d app.Release) bool { return d.Trigger.BringsSource() })
 		switch {
 		case p.Fork.Source.Empty == settings.Data:
 			err = s.cfg.Forks.Remove(ctx, p.Name, "to be created again, because the setting for the data of previews has changed")
@@ -224,7 +224,7 @@ func (s *Set) Push(ctx context.Context, req deploys.Request, out io.Writer) (app
 			req.Project, req.Branch, other.Repository)
 	}
 
-	err = s.try(ctx, req, func(ctx context.Context) (app.Deploy, error) { return s.deploy(ctx, req, out) })
+	err = s.try(ctx, req, func(ctx context.Context) (app.Release, error) { return s.deploy(ctx, req, out) })
 	if err != nil {
 		return app.ForkStatus{}, err
 	}
@@ -265,7 +265,7 @@ func (s *Set) remove(ctx context.Context, now situation, branch string) error {
 }
 
 // try records an attempt to deploy the commit of req, before and after run makes it. The caller holds the branch's lock.
-func (s *Set) try(ctx context.Context, req deploys.Request, run func(context.Context) (app.Deploy, error)) error {
+func (s *Set) try(ctx context.Context, req deploys.Request, run func(context.Context) (app.Release, error)) error {
 	k := key(req.Project, req.Branch)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -299,7 +299,7 @@ func (s *Set) try(ctx context.Context, req deploys.Request, run func(context.Con
 	case ctx.Err() != nil:
 		return err
 	case d.ID != "":
-		r.Done = d.State != app.DeployInterrupted && !d.Temporary
+		r.Done = d.State != app.ReleaseInterrupted && !d.Temporary
 		r.Problem = deployProblem(d)
 	default:
 		r.Problem = fmt.Sprintf("%.2000s", err)
@@ -308,28 +308,28 @@ func (s *Set) try(ctx context.Context, req deploys.Request, run func(context.Con
 }
 
 // deploy gives req.Branch its fork, and deploys there what req asks of the parent. The caller holds the branch's lock.
-func (s *Set) deploy(ctx context.Context, req deploys.Request, out io.Writer) (app.Deploy, error) {
+func (s *Set) deploy(ctx context.Context, req deploys.Request, out io.Writer) (app.Release, error) {
 	now := s.situation(req.Project)
 	if now.parent.Forks.Previews.Data {
 		if err := checkData(now.parent, req.Repository, s.cfg.Forks.DataOf(now.parent)); err != nil {
-			return app.Deploy{}, err
+			return app.Release{}, err
 		}
 	}
 
 	who, _ := s.cfg.Caller(req.User) // no rights if the user has left
 	f, err := s.provideFork(app.WithPrincipal(ctx, who), now, req.Branch, 0)
 	if err != nil {
-		return app.Deploy{}, err
+		return app.Release{}, err
 	}
 	f, err = s.cfg.Forks.Await(ctx, f.Name, func(text string) { fmt.Fprintf(out, "%s…\n", text) })
 	if err != nil {
-		return app.Deploy{}, err
+		return app.Release{}, err
 	}
 	if f.State == app.ForkFailed {
-		return app.Deploy{}, errors.New(forkProblem(f.Name))
+		return app.Release{}, errors.New(forkProblem(f.Name))
 	}
 	if err := checkData(now.parent, req.Repository, f.Data); err != nil { // the parent may have had other mounts
-		return app.Deploy{}, err
+		return app.Release{}, err
 	}
 
 	req.Name = fork.SetName(app.Project{Name: f.Name, Fork: &f.Fork}, req.Name)

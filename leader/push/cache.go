@@ -26,12 +26,12 @@ func (s *Server) dir(t target) string { return filepath.Join(s.cfg.Dir, t.name+"
 
 // deployed returns the last successful deploy of t in any of the projects. The result is zero if there is no such
 // deploy, or if the apps are gone.
-func (s *Server) deployed(t target, projects []string) (last app.Deploy) {
+func (s *Server) deployed(t target, projects []string) (last app.Release) {
 	for _, project := range projects {
-		all := s.cfg.Deploys.Deploys(project)
-		i := slices.IndexFunc(all, func(d app.Deploy) bool {
+		all := s.cfg.Deploys.Releases(project)
+		i := slices.IndexFunc(all, func(d app.Release) bool {
 			isRenamed := d.Name == project && d.Repository == t.String() // see fork.SetName
-			return (d.Name == t.name || isRenamed) && d.State == app.DeploySucceeded && d.Trigger.BringsSource()
+			return (d.Name == t.name || isRenamed) && d.State == app.ReleaseSucceeded && d.Trigger.BringsSource()
 		})
 		if i >= 0 && all[i].CreatedAt.After(last.CreatedAt) && s.cfg.HasApps(project, all[i].Name) {
 			last = all[i]

@@ -10,7 +10,7 @@ import (
 
 // A target is the app or project that the path of a remote's URL names.
 type target struct {
-	name    string // see app.Deploy.Name
+	name    string // see app.Release.Name
 	project string // empty if the path doesn't say
 }
 

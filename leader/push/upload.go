@@ -10,10 +10,10 @@ import (
 )
 
 // Upload implements server.Uploads. It is a push without a commit, so the next 'git push' sends the whole history again.
-func (s *Server) Upload(ctx context.Context, user string, r api.DeployUpload, files io.Reader) (app.Deploy, error) {
+func (s *Server) Upload(ctx context.Context, user string, r api.DeployUpload, files io.Reader) (app.Release, error) {
 	c, err := s.newCall(sshd.GitSession{User: user, Repository: r.Name})
 	if err != nil {
-		return app.Deploy{}, err
+		return app.Release{}, err
 	}
 
 	// The deploy outlasts this call, and must not read files afterwards. So it only gets them through a pipe.
@@ -34,7 +34,7 @@ func (s *Server) Upload(ctx context.Context, user string, r api.DeployUpload, fi
 
 	d, ended, err := s.cfg.Deploys.Start(request)
 	if err != nil {
-		return app.Deploy{}, err
+		return app.Release{}, err
 	}
 
 	copied := make(chan struct{})

@@ -171,7 +171,7 @@ func (s *Set) look(ctx context.Context, r record) (commit string, sec secrets, e
 // round looks at the branch once, and deploys its newest commit if that is due.
 func (s *Set) round(ctx context.Context, r record) error {
 	if !r.Done { // an earlier leader may have finished the deploy without noting it here
-		if err := s.advance(&r, r.after(r.deployIn(s.cfg.Deployer.Deploys(r.Project)))); err != nil {
+		if err := s.advance(&r, r.after(r.deployIn(s.cfg.Deployer.Releases(r.Project)))); err != nil {
 			return err
 		}
 	}
@@ -206,7 +206,7 @@ func (s *Set) round(ctx context.Context, r record) error {
 	if d.request.Commit == r.Commit && r.Done { // the branch has moved back meanwhile
 		return nil
 	}
-	if err := s.advance(&r, r.begin(d.request.Commit, s.cfg.Deployer.Deploys(r.Project))); err != nil {
+	if err := s.advance(&r, r.begin(d.request.Commit, s.cfg.Deployer.Releases(r.Project))); err != nil {
 		return err
 	}
 	return s.deploy(ctx, r, d)
@@ -214,7 +214,7 @@ func (s *Set) round(ctx context.Context, r record) error {
 
 // deploy runs the try that r has begun.
 func (s *Set) deploy(ctx context.Context, r record, d *download) (err error) {
-	var result app.Deploy
+	var result app.Release
 	d.request.Force = r.Forced
 	d.request.Reset = r.Reset
 	if d.unusable != nil {

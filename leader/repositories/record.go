@@ -72,25 +72,25 @@ func (r record) deploysLike(other record) bool {
 }
 
 // newestDeploy returns the first of a project's deploys that comes from a repository, or the zero value.
-func newestDeploy(newestFirst []app.Deploy) app.Deploy {
+func newestDeploy(newestFirst []app.Release) app.Release {
 	for _, d := range newestFirst {
 		if d.Trigger == app.TriggerGit {
 			return d
 		}
 	}
-	return app.Deploy{}
+	return app.Release{}
 }
 
 // deployIn returns the deploy of the last try, or the zero value if that hasn't begun.
-func (p progress) deployIn(newestFirst []app.Deploy) app.Deploy {
+func (p progress) deployIn(newestFirst []app.Release) app.Release {
 	if d := newestDeploy(newestFirst); d.ID != p.Before && d.Commit == p.Commit {
 		return d
 	}
-	return app.Deploy{}
+	return app.Release{}
 }
 
 // begin returns the progress before a try of a commit.
-func (p progress) begin(commit string, newestFirst []app.Deploy) progress {
+func (p progress) begin(commit string, newestFirst []app.Release) progress {
 	next := progress{Commit: commit, Tries: 1, Before: newestDeploy(newestFirst).ID, Forced: p.Commit == ""}
 	if p.Commit == commit {
 		next.Tries += p.Tries
@@ -101,8 +101,8 @@ func (p progress) begin(commit string, newestFirst []app.Deploy) progress {
 }
 
 // after returns the progress given the deploy of the last try. It isn't Done if another try makes sense.
-func (p progress) after(d app.Deploy) progress {
-	mayPass := d.State == app.DeployInterrupted || (d.State == app.DeployFailed && d.Temporary)
+func (p progress) after(d app.Release) progress {
+	mayPass := d.State == app.ReleaseInterrupted || (d.State == app.ReleaseFailed && d.Temporary)
 	if p.Done || d.ID == "" || !d.Ended() || (mayPass && p.Tries < maxTries) {
 		return p
 	}
@@ -110,7 +110,7 @@ func (p progress) after(d app.Deploy) progress {
 	p.Done = true
 	p.Deploy = d.ID
 	p.Error = d.Error
-	if d.State != app.DeploySucceeded && p.Error == "" {
+	if d.State != app.ReleaseSucceeded && p.Error == "" {
 		p.Error = "the deploy was " + string(d.State)
 	}
 	return p

@@ -12,33 +12,33 @@ import (
 )
 
 func TestWhatIsTriedAgain(t *testing.T) {
-	earlier := app.Deploy{ID: "1", Trigger: app.TriggerGit, Commit: "a", State: app.DeploySucceeded}
-	begun := progress{}.begin("a", []app.Deploy{earlier})
-	if begun.after(begun.deployIn([]app.Deploy{earlier})).Done {
+	earlier := app.Release{ID: "1", Trigger: app.TriggerGit, Commit: "a", State: app.ReleaseSucceeded}
+	begun := progress{}.begin("a", []app.Release{earlier})
+	if begun.after(begun.deployIn([]app.Release{earlier})).Done {
 		t.Error("a deploy with earlier settings counts")
 	}
 
 	for _, c := range []struct {
-		state           app.DeployState
+		state           app.ReleaseState
 		temporary       bool
 		tries           int
 		done, succeeded bool
 	}{
-		{app.DeployRunning, false, 1, false, false},
-		{app.DeploySucceeded, false, 1, true, true},
-		{app.DeployFailed, false, 1, true, false},
-		{app.DeployCancelled, false, 1, true, false},
-		{app.DeployFailed, true, 1, false, false},
-		{app.DeployInterrupted, false, 1, false, false},
-		{app.DeployFailed, true, maxTries, true, false},
-		{app.DeployInterrupted, false, maxTries, true, false},
+		{app.ReleaseRunning, false, 1, false, false},
+		{app.ReleaseSucceeded, false, 1, true, true},
+		{app.ReleaseFailed, false, 1, true, false},
+		{app.ReleaseCancelled, false, 1, true, false},
+		{app.ReleaseFailed, true, 1, false, false},
+		{app.ReleaseInterrupted, false, 1, false, false},
+		{app.ReleaseFailed, true, maxTries, true, false},
+		{app.ReleaseInterrupted, false, maxTries, true, false},
 	} {
 		p := begun
 		for p.Tries < c.tries {
-			p = p.begin("a", []app.Deploy{earlier})
+			p = p.begin("a", []app.Release{earlier})
 		}
-		pushed := app.Deploy{ID: "3", Trigger: app.TriggerPush, Commit: "a", State: app.DeployFailed}
-		p = p.after(p.deployIn([]app.Deploy{pushed, {ID: "2", Trigger: app.TriggerGit, Commit: "a", State: c.state, Temporary: c.temporary}}))
+		pushed := app.Release{ID: "3", Trigger: app.TriggerPush, Commit: "a", State: app.ReleaseFailed}
+		p = p.after(p.deployIn([]app.Release{pushed, {ID: "2", Trigger: app.TriggerGit, Commit: "a", State: c.state, Temporary: c.temporary}}))
 		if p.Done != c.done || (p.Done && p.Error == "") != c.succeeded || p.begin("b", nil).Tries != 1 {
 			t.Errorf("%+v: got %+v", c, p)
 		}

@@ -41,10 +41,10 @@ const (
 // A Deployer is a deploys.Runner.
 type Deployer interface {
 	Check(user, project string) error
-	Run(ctx context.Context, r deploys.Request, out io.Writer) (app.Deploy, error)
+	Run(ctx context.Context, r deploys.Request, out io.Writer) (app.Release, error)
 	Plan(ctx context.Context, r deploys.Request) (app.DeployPlan, error)
-	Fail(r deploys.Request, err error) app.Deploy
-	Deploys(project string) []app.Deploy
+	Fail(r deploys.Request, err error) app.Release
+	Releases(project string) []app.Release
 
 	Variables(project string) (app.ProjectVariables, error)
 	CheckVariables(who app.Principal, project string, change app.VariablesChange) (app.ProjectVariables, error)
@@ -152,7 +152,7 @@ func (s *Set) status(r record) app.RepositoryStatus {
 	vars, _ := s.cfg.Deployer.Variables(r.Project) // a deploy reports the error
 	st.Variables = redact.HideSecrets(app.Repository{Variables: vars.Env()}).Variables
 	if !r.Done {
-		st.Deploy = r.deployIn(s.cfg.Deployer.Deploys(r.Project)).ID
+		st.Deploy = r.deployIn(s.cfg.Deployer.Releases(r.Project)).ID
 	}
 
 	s.mu.Lock()

@@ -117,7 +117,7 @@ func (k *Keeper) volumesOf(s app.ReleaseSnapshot) (group []app.StoredVolume, err
 
 // RestoreRelease rolls volumes back for the rollback d, all or nothing. It calls goBack, which returns apps to their earlier
 // revisions, while nothing uses the volumes. After an error, the apps' RestoredBy tells whether the volumes go back all the same.
-func (k *Keeper) RestoreRelease(ctx context.Context, d app.Deploy, all []app.ReleaseSnapshot, apps []string, goBack func() error) error {
+func (k *Keeper) RestoreRelease(ctx context.Context, d app.Release, all []app.ReleaseSnapshot, apps []string, goBack func() error) error {
 	return k.restore(ctx, d.Project, all, apps, func(epochs []volumes.NewEpoch) error {
 		if err := k.volumes.CheckEpochs(epochs); err != nil { // a failover may be what has ended the wait for the volumes
 			return fmt.Errorf("nothing was rolled back: %w", err)

@@ -40,7 +40,7 @@ func (l *leader) observe() alertrules.Input {
 		Apps:     l.sched.Statuses(),
 		Tasks:    l.sched.Tasks(),
 		Volumes:  l.sched.Volumes().List(),
-		Deploys:  l.deploys.Deploys(""),
+		Releases: l.deploys.Releases(""),
 		Problems: doctorAPI{l}.Problems(),
 		Requests: l.history.FailedRequests(explain.ErrorWindow),
 		Findings: map[string][]app.Finding{l.node: append(doctor.BrainHost(l.cfg.DataDir), l.checkCertificates()...)},

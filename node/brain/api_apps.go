@@ -59,7 +59,7 @@ func (s appsAPI) Create(ctx context.Context, a app.App) (app.App, error) {
 		return a, err
 	}
 	if a, err = s.l.images.WithConfig(ctx, a); err == nil {
-		a, err = s.Scheduler.Create(ctx, s.l.services.WithBindings(a))
+		a, err = s.Scheduler.Create(ctx, s.l.databases.WithBindings(a))
 	}
 	if err != nil {
 		undo()
@@ -116,7 +116,7 @@ func (s appsAPI) Update(ctx context.Context, a app.App, o app.RolloutOptions, pu
 	if err != nil {
 		return a, err
 	}
-	if err := s.l.services.CheckUpdate(ctx, now.App, a); err != nil {
+	if err := s.l.databases.CheckUpdate(ctx, now.App, a); err != nil {
 		return a, err
 	}
 	return s.Scheduler.Update(ctx, a, o)
@@ -149,11 +149,11 @@ func (s appsAPI) DryRunUpdate(ctx context.Context, a app.App, o app.RolloutOptio
 // Remove also deletes the app's registry logins.
 func (s appsAPI) Remove(ctx context.Context, name string, volumes bool) error {
 	remove := s.Scheduler.Remove
-	if now, _ := s.Scheduler.Status(name); now.App.IsService() {
+	if now, _ := s.Scheduler.Status(name); now.App.IsDatabase() {
 		if app.PrincipalFromContext(ctx).Deploy != nil {
 			return app.Forbidden("a deploy never removes a database: use 'ltc service remove %s'", name)
 		}
-		remove = s.l.services.Remove
+		remove = s.l.databases.Remove
 	}
 
 	err := remove(ctx, name, volumes)

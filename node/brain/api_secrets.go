@@ -68,7 +68,7 @@ func (s secretsAPI) ServiceContent(name string) ([]byte, error) {
 }
 
 func (l *leader) openServices() (err error) {
-	l.services, err = databases.Open(databases.Config{
+	l.databases, err = databases.Open(databases.Config{
 		Store:      l.store,
 		StoreID:    l.store.ID(),
 		Scheduler:  l.sched,

@@ -20,7 +20,7 @@ func (l *leader) followTags(ctx context.Context) error {
 		Images:    l.images,
 		Emit:      l.journal.Emit,
 		Log:       l.log.With("part", "follow"),
-		Deploys:   l.deploys.Deploys,
+		Releases:  l.deploys.Releases,
 		Release:   l.releaseUpdate,
 		Rehearse:  l.rehearseUpdate,
 		Rights:    l.followRights,

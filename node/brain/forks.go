@@ -22,7 +22,7 @@ func (l *leader) openForks() (err error) {
 		Sessions:      execAPI{l.broker, l},
 		Images:        l.images,
 		Deploys:       l.deploys,
-		Services:      l.services,
+		Databases:     l.databases,
 		Data:          l.backups,
 		CheckUnused:   l.checkForkName,
 		Purge:         l.purgeFork,

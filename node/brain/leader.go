@@ -102,7 +102,7 @@ type leader struct {
 	repositories *repositories.Set
 	catalogs     *catalogs.Set
 	owners       *owners.Keeper
-	services     *databases.Manager
+	databases    *databases.Manager
 	forks        *forks.Manager
 	previews     *previews.Set
 	drills       *drills.Set
@@ -403,7 +403,7 @@ func (l *leader) serveAPI(ctx context.Context) error {
 		Secrets:          secretsAPI{l.sched, l.store.SecretsKey(), l},
 		Images:           l.images,
 		Tags:             l.images,
-		Services:         l.services,
+		Databases:        l.databases,
 		Builds:           buildsAPI{l},
 		Registry:         l.images.Registry,
 		Logs:             logsAPI{l.logs, l.sched},

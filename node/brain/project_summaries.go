@@ -30,9 +30,9 @@ func (l *leader) projectSummaries() (all []api.ProjectSummary) {
 		names = append(names, r.Project)
 	}
 
-	releases := newestReleases(l.deploys.Deploys(""))
+	releases := newestReleases(l.deploys.Releases(""))
 	for name, r := range releases {
-		if r.State != app.DeploySucceeded { // after a failed first deploy, there are no apps, but the project's page says why
+		if r.State != app.ReleaseSucceeded { // after a failed first deploy, there are no apps, but the project's page says why
 			names = append(names, name)
 		}
 	}
@@ -57,7 +57,7 @@ func (l *leader) projectSummaries() (all []api.ProjectSummary) {
 }
 
 // newestReleases returns each project's first entry in a list that begins with the newest release.
-func newestReleases(deploys []app.Deploy) map[string]*api.ReleaseSummary {
+func newestReleases(deploys []app.Release) map[string]*api.ReleaseSummary {
 	newest := map[string]*api.ReleaseSummary{}
 	for _, d := range deploys {
 		if newest[d.Project] == nil {

@@ -100,7 +100,7 @@ func (s *State) volumeState(v app.StoredVolume, hasApp bool) app.VolumeState {
 		return app.VolumeLost
 	case s.volumeUser(v) != "":
 		return app.VolumeInUse
-	case hasApp, s.view().Apps[v.App].IsService() && v.Replaced == nil: // a database can return to it
+	case hasApp, s.view().Apps[v.App].IsDatabase() && v.Replaced == nil: // a database can return to it
 		return app.VolumeKept
 	}
 

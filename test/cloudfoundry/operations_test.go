@@ -34,7 +34,7 @@ func TestChangesWaitForADeploy(t *testing.T) {
 	endDeploy()
 	check(t, <-restarted)
 	p.waitEnv("web", "V", "two")
-	if all := try(p.Deploys(ctx)).or(t); len(all) != 2 || all[0].Subject != "update web" || all[1].Subject != "create web" {
+	if all := try(p.Releases(ctx)).or(t); len(all) != 2 || all[0].Subject != "update web" || all[1].Subject != "create web" {
 		t.Errorf("the releases are %+v", all)
 	}
 }

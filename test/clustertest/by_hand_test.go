@@ -82,10 +82,10 @@ func TestAccessGrantedByHandIsNotForDeploys(t *testing.T) {
 	c.AddCell("a")
 	must(0, c.PushImage("cluster/shop/web", c.Ready.Token))(t)
 	const web = "name: web\nimage: IMAGE\ninstances: 0\n"
-	expectDeploy(t, c.Client, beginDeploy(t, c.Client, "web.yaml", web), app.DeploySucceeded, "")
+	expectDeploy(t, c.Client, beginDeploy(t, c.Client, "web.yaml", web), app.ReleaseSucceeded, "")
 
 	a := c.Status("web.shop").App
 	a.Privileged = true
 	must(c.UpdateApp(t.Context(), a, app.RolloutOptions{}, false))(t)
-	expectDeploy(t, c.Client, beginDeploy(t, c.Client, "web.yaml", web+"command: [other]"), app.DeployFailed, "may not use privileged")
+	expectDeploy(t, c.Client, beginDeploy(t, c.Client, "web.yaml", web+"command: [other]"), app.ReleaseFailed, "may not use privileged")
 }

@@ -96,11 +96,11 @@ func TestEditorDeploysTemplates(t *testing.T) {
 
 	wiki := app.TemplateRequest{Template: "wiki", Project: must(editor.Template(ctx, app.TemplateRequest{Template: "wiki"}))(t).Project}
 	must(editor.PlanTemplate(ctx, wiki))(t)
-	if len(must(c.Variables(ctx))(t))+len(must(c.Deploys(ctx))(t)) > 0 {
+	if len(must(c.Variables(ctx))(t))+len(must(c.Releases(ctx))(t)) > 0 {
 		t.Error("a refusal or a dry run has created something")
 	}
 
-	expectDeploy(t, c.Client, must(editor.DeployTemplate(ctx, wiki))(t).Deploy, app.DeployFailed, "cluster/shop/web")
+	expectDeploy(t, c.Client, must(editor.DeployTemplate(ctx, wiki))(t).Deploy, app.ReleaseFailed, "cluster/shop/web")
 	first := must(editor.VariableValues(ctx, "shop"))(t).Env()
 	refused("wiki", map[string]string{"KEY": "new"}, "has another value for KEY")
 	_, err = c.DeployTemplate(ctx, app.TemplateRequest{Template: "wiki", Project: "shop", Variables: map[string]string{"MORE": "1"}})
@@ -108,7 +108,7 @@ func TestEditorDeploysTemplates(t *testing.T) {
 
 	must(0, c.PushImage("cluster/shop/web", c.Ready.Token))(t)
 	result := must(editor.DeployTemplate(ctx, wiki))(t)
-	output := expectDeploy(t, c.Client, result.Deploy, app.DeploySucceeded, result.Template.URLs[0])
+	output := expectDeploy(t, c.Client, result.Deploy, app.ReleaseSucceeded, result.Template.URLs[0])
 	if !maps.Equal(first, must(editor.VariableValues(ctx, "shop"))(t).Env()) || c.Status("web.shop").App.Env["KEY"] != first["KEY"] {
 		t.Error("the second attempt has other values")
 	}
@@ -175,6 +175,6 @@ func (a *apiTour) catalogs() {
 	const request = ` {"template": "wiki", "project": "wiki"}`
 	a.do(`POST /deploys/template?dry_run=true` + request)
 	result := decoded[app.TemplateDeploy](a.t, a.do(`POST /deploys/template`+request))
-	must(a.c.FollowDeploy(a.t.Context(), result.Deploy.ID, func(string) {}))(a.t)
+	must(a.c.FollowRelease(a.t.Context(), result.Deploy.ID, func(string) {}))(a.t)
 	a.do(`DELETE /catalogs/ours`)
 }

@@ -94,7 +94,7 @@ func newDatabaseCluster(t *testing.T) (*databaseCluster, *clustertest.Node) {
 
 func (c *databaseCluster) create(name string) {
 	c.t.Helper()
-	must(c.CreateService(c.t.Context(), name, api.ServiceRequest{Template: "postgres", Image: oldImage}))(c.t)
+	must(c.CreateDatabase(c.t.Context(), name, api.DatabaseRequest{Template: "postgres", Image: oldImage}))(c.t)
 	c.waitReady(name)
 }
 
@@ -159,17 +159,17 @@ func testDatabaseUpgradeAndRollback(t *testing.T) {
 		}
 	}
 
-	c.refuses("no data from before an upgrade")(editor.RollBackService(ctx, "db.shop", ignoreStep))
-	c.refuses("already runs")(editor.UpgradeService(ctx, "db.shop", "17", ignoreStep))
-	c.refuses("can't use the image")(editor.UpgradeService(ctx, "db.shop", "cluster/zebra/postgres:18", ignoreStep))
+	c.refuses("no data from before an upgrade")(editor.RollBackDatabase(ctx, "db.shop", ignoreStep))
+	c.refuses("already runs")(editor.UpgradeDatabase(ctx, "db.shop", "17", ignoreStep))
+	c.refuses("can't use the image")(editor.UpgradeDatabase(ctx, "db.shop", "cluster/zebra/postgres:18", ignoreStep))
 	must(0, c.PushImage("cluster/shop/web", editor.token))(t)
-	c.refuses("doesn't say which version")(editor.UpgradeService(ctx, "db.shop", "cluster/shop/web", ignoreStep))
+	c.refuses("doesn't say which version")(editor.UpgradeDatabase(ctx, "db.shop", "cluster/shop/web", ignoreStep))
 	c.badLoad.Store(true)
-	c.refuses("on its unchanged data")(editor.UpgradeService(ctx, "db.shop", "18", ignoreStep))
+	c.refuses("on its unchanged data")(editor.UpgradeDatabase(ctx, "db.shop", "18", ignoreStep))
 	c.expect("17, old rows, data")
 
 	c.badLoad.Store(false)
-	must(editor.UpgradeService(ctx, "db.shop", "18", func(string) {
+	must(editor.UpgradeDatabase(ctx, "db.shop", "18", func(string) {
 		c.refuses("is being changed")(nil, c.RemoveServiceAndData(ctx, "db.shop"))
 	}))(t)
 	c.expect("18, old rows, data data-2")
@@ -177,15 +177,15 @@ func testDatabaseUpgradeAndRollback(t *testing.T) {
 	c.refuses("service rollback")(c.Rollback(ctx, "db.shop", 0))
 
 	c.write("new rows")
-	must(editor.RollBackService(ctx, "db.shop", ignoreStep))(t)
+	must(editor.RollBackDatabase(ctx, "db.shop", ignoreStep))(t)
 	c.expect("17, old rows, data data-2")
 	expectProtected()
-	must(editor.RollBackService(ctx, "db.shop", ignoreStep))(t)
+	must(editor.RollBackDatabase(ctx, "db.shop", ignoreStep))(t)
 	c.expect("18, new rows, data data-2")
 
 	// A server that can't restart doesn't keep its user waiting, or from repairing it.
 	c.crashes.Store(true)
-	c.refuses("doesn't start (exited")(editor.UpgradeService(ctx, "db.shop", "18.1", ignoreStep))
+	c.refuses("doesn't start (exited")(editor.UpgradeDatabase(ctx, "db.shop", "18.1", ignoreStep))
 	c.crashes.Store(false)
 	must(editor.Restart(ctx, "db.shop", -1))(t)
 	c.expect("18, new rows, data data-2")
@@ -209,7 +209,7 @@ func testInterruptedDatabaseUpgrade(t *testing.T, fault string) {
 		var upgrade sync.WaitGroup
 		upgrade.Go(func() {
 			defer close(reached)
-			_, err := c.UpgradeService(ctx, "db.shop", "18", func(text string) {
+			_, err := c.UpgradeDatabase(ctx, "db.shop", "18", func(text string) {
 				if strings.Contains(text, step) {
 					reached <- struct{}{}
 				}
@@ -245,7 +245,7 @@ func testInterruptedDatabaseUpgrade(t *testing.T, fault string) {
 		}
 		if s.Major == "18" {
 			c.expect("18, old rows, data " + s.Volume)
-			must(c.RollBackService(t.Context(), "db.shop", ignoreStep))(t)
+			must(c.RollBackDatabase(t.Context(), "db.shop", ignoreStep))(t)
 			volumes := must(c.Volumes(t.Context()))(t)
 			newer := slices.IndexFunc(volumes, func(v app.VolumeStatus) bool { return v.Name == s.Volume })
 			must(0, c.RemoveVolume(t.Context(), volumes[newer].ID))(t)
@@ -263,10 +263,10 @@ func TestUpgradeThatCanNeitherFinishNorUndoIsAnAlert(t *testing.T) {
 			})
 		}
 
-		must(c.UpgradeService(t.Context(), "db.shop", "18", ignoreStep))(t)
+		must(c.UpgradeDatabase(t.Context(), "db.shop", "18", ignoreStep))(t)
 		ctx, interrupt := context.WithCancel(t.Context())
 		defer interrupt()
-		c.refuses("canceled")(c.RollBackService(ctx, "db.shop", func(string) {
+		c.refuses("canceled")(c.RollBackDatabase(ctx, "db.shop", func(string) {
 			cell.PowerOff()
 			interrupt()
 		}))
@@ -292,7 +292,7 @@ func TestBrainBackupDuringDatabaseUpgrade(t *testing.T) {
 func testBrainBackupDuringDatabaseUpgrade(t *testing.T) {
 	c, _ := newDatabaseCluster(t)
 	var saved []byte
-	must(c.UpgradeService(t.Context(), "db.shop", "18", func(step string) {
+	must(c.UpgradeDatabase(t.Context(), "db.shop", "18", func(step string) {
 		if strings.Contains(step, "Loading") {
 			saved = c.Backup()
 		}
@@ -326,7 +326,7 @@ func testDatabaseKeepsItsData(t *testing.T) {
 	c.refuses("needs its volume")(update(func(a *app.App) { a.Volumes = nil }))
 	c.refuses("service upgrade")(update(func(a *app.App) { a.Image = "cluster/shop/postgres:18" }))
 	c.refuses("its own app")(c.SetService(ctx, "db.shop", app.ServiceSpec{App: "web"}))
-	c.refuses("exists")(c.CreateService(ctx, "db.shop", api.ServiceRequest{Template: "postgres"}))
+	c.refuses("exists")(c.CreateDatabase(ctx, "db.shop", api.DatabaseRequest{Template: "postgres"}))
 
 	must(update(func(a *app.App) { a.Image += ".0" }))(t)
 	must(update(func(a *app.App) { a.Follow = app.Follow{Tags: "x"} }))(t)
@@ -338,10 +338,10 @@ func testDatabaseKeepsItsData(t *testing.T) {
 
 	password := string(c.waitReady("db.shop").Credentials["password"])
 	must(0, c.RemoveApp(ctx, "db.shop", false))(t)
-	c.refuses("under the name")(c.CreateService(ctx, "db.shop", api.ServiceRequest{Template: "postgres", DisplayName: "other"}))
-	c.refuses("data of a postgres")(c.CreateService(ctx, "db.shop", api.ServiceRequest{Template: "redis"}))
-	c.refuses("data of postgres 17")(c.CreateService(ctx, "db.shop", api.ServiceRequest{Template: "postgres", Image: "18"}))
-	must(c.CreateService(ctx, "db.shop", api.ServiceRequest{Template: "pg"}))(t)
+	c.refuses("under the name")(c.CreateDatabase(ctx, "db.shop", api.DatabaseRequest{Template: "postgres", DisplayName: "other"}))
+	c.refuses("data of a postgres")(c.CreateDatabase(ctx, "db.shop", api.DatabaseRequest{Template: "redis"}))
+	c.refuses("data of postgres 17")(c.CreateDatabase(ctx, "db.shop", api.DatabaseRequest{Template: "postgres", Image: "18"}))
+	must(c.CreateDatabase(ctx, "db.shop", api.DatabaseRequest{Template: "pg"}))(t)
 	c.expect("17, old rows, data")
 	if s := c.waitReady("db.shop"); string(s.Credentials["password"]) != password || s.Server.Image != oldImage+".1" {
 		t.Errorf("it came back with another password, or with %s", s.Server.Image)
@@ -350,7 +350,7 @@ func testDatabaseKeepsItsData(t *testing.T) {
 	// The volume of an earlier app is neither used nor deleted.
 	must(0, c.RemoveServiceAndData(ctx, "db.shop"))(t)
 	c.Create("db.shop", 1, app.Spec{Volumes: []app.Volume{{Source: "data", Path: "/data"}}})
-	c.refuses("choose another name")(c.CreateService(ctx, "db.shop", api.ServiceRequest{Template: "postgres"}))
+	c.refuses("choose another name")(c.CreateDatabase(ctx, "db.shop", api.DatabaseRequest{Template: "postgres"}))
 	must(0, c.RemoveApp(ctx, "db.shop", false))(t)
 	c.create("db.shop")
 	c.expect("17, , data data-2")

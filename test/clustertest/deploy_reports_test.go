@@ -19,7 +19,7 @@ func TestDeployOnTheBrainSaysWhatItDoes(t *testing.T) {
 	must(0, c.PushImage("cluster/shop/web", c.Ready.Token))(t)
 
 	const foreign = "{services: {db: {image: IMAGE, volumes: ['blog_data:/data']}}, volumes: {blog_data: {external: true}}}"
-	refusal := expectDeploy(t, c.Client, beginDeploy(t, c.Client, "compose.yaml", foreign), app.DeployFailed, "blog_data is in none of")
+	refusal := expectDeploy(t, c.Client, beginDeploy(t, c.Client, "compose.yaml", foreign), app.ReleaseFailed, "blog_data is in none of")
 	if strings.Contains(refusal, "starts empty") {
 		t.Errorf("a volume that is refused is also promised:\n%s", refusal)
 	}
@@ -31,10 +31,10 @@ func TestDeployOnTheBrainSaysWhatItDoes(t *testing.T) {
 		"Dockerfile", "FROM scratch",
 		"seed/dump.sql", "version https://git-lfs.github.com/spec/v1\noid sha256:" + strings.Repeat("a", 64) + "\nsize 1\n",
 	}
-	expectDeploy(t, c.Client, beginDeploy(t, c.Client, files...), app.DeployFailed, "'ltc project allow shop --network proxy'")
+	expectDeploy(t, c.Client, beginDeploy(t, c.Client, files...), app.ReleaseFailed, "'ltc project allow shop --network proxy'")
 
 	must(c.ChangeProject(t.Context(), "shop", api.ProjectChange{AllowNetworks: []string{"proxy"}}))(t)
-	said := expectDeploy(t, c.Client, beginDeploy(t, c.Client, files...), app.DeploySucceeded, "Using compose.yaml.")
+	said := expectDeploy(t, c.Client, beginDeploy(t, c.Client, files...), app.ReleaseSucceeded, "Using compose.yaml.")
 	for _, want := range []string{"Dockerfile isn't built", fmt.Sprintf(":%d, open to", port), `"seed/dump.sql"`} {
 		if !strings.Contains(said, want) {
 			t.Errorf("the output lacks %q:\n%s", want, said)

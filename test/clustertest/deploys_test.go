@@ -18,7 +18,7 @@ import (
 )
 
 // beginDeploy lets the brain deploy to the project shop. files are names and contents in turns.
-func beginDeploy(t *testing.T, c *client.Client, files ...string) app.Deploy {
+func beginDeploy(t *testing.T, c *client.Client, files ...string) app.Release {
 	t.Helper()
 	r := app.DeployRequest{Project: "shop", Files: map[string]string{}}
 	for pair := range slices.Chunk(files, 2) {
@@ -28,10 +28,10 @@ func beginDeploy(t *testing.T, c *client.Client, files ...string) app.Deploy {
 }
 
 // expectDeploy waits for the end of a deploy, whose output or error must contain want.
-func expectDeploy(t *testing.T, c *client.Client, d app.Deploy, state app.DeployState, want string) string {
+func expectDeploy(t *testing.T, c *client.Client, d app.Release, state app.ReleaseState, want string) string {
 	t.Helper()
 	var out strings.Builder
-	d = must(c.FollowDeploy(t.Context(), d.ID, func(text string) { out.WriteString(text) }))(t)
+	d = must(c.FollowRelease(t.Context(), d.ID, func(text string) { out.WriteString(text) }))(t)
 	text := out.String() + d.Error
 	if d.State != state || !strings.Contains(text, want) {
 		t.Errorf("the deploy has ended as %s, want %s and %q:\n%s", d.State, state, want, text)
@@ -56,7 +56,7 @@ func TestDeploysOnTheBrain(t *testing.T) {
 	ctx := t.Context()
 	c.AddCell("a")
 	must(0, c.PushImage("cluster/shop/web", c.Ready.Token))(t)
-	deploy := func(state app.DeployState, want string, files ...string) string {
+	deploy := func(state app.ReleaseState, want string, files ...string) string {
 		t.Helper()
 		return expectDeploy(t, c.Client, beginDeploy(t, c.Client, files...), state, want)
 	}
@@ -68,14 +68,14 @@ func TestDeploysOnTheBrain(t *testing.T) {
 		t.Errorf("got the variables %s and the error %q, want A, B, and that A is needed", got, plan.Error)
 	}
 
-	deploy(app.DeploySucceeded, "site.shop created.", "site.conf", "one", "compose.yaml", `name: other
+	deploy(app.ReleaseSucceeded, "site.shop created.", "site.conf", "one", "compose.yaml", `name: other
 services: {site: {image: IMAGE, expose: [8080], volumes: ["./site.conf:/etc/site.conf:ro", "data:/data"]}}
 volumes: {data: {}}`)
 	const web = "name: web\nimage: IMAGE\nroutes: [{host: www.example.com}]\nenv: {VERSION: '%d'}\ninstances: %[1]d\n"
 	first := beginDeploy(t, c.Client, "web.yaml", fmt.Sprintf(web, 2))
 	second := beginDeploy(t, c.Client, "web.yaml", fmt.Sprintf(web, 2))
-	both := expectDeploy(t, c.Client, first, app.DeploySucceeded, "web.shop is at http://www.example.com")
-	both += expectDeploy(t, c.Client, second, app.DeploySucceeded, "")
+	both := expectDeploy(t, c.Client, first, app.ReleaseSucceeded, "web.shop is at http://www.example.com")
+	both += expectDeploy(t, c.Client, second, app.ReleaseSucceeded, "")
 	if !strings.Contains(both, "web.shop created.") || !strings.Contains(both, "web.shop unchanged.") {
 		t.Errorf("two deploys at once didn't take turns:\n%s", both)
 	}
@@ -90,21 +90,21 @@ volumes: {data: {}}`)
 	}
 
 	// One app of two fails, so both are reverted.
-	deploy(app.DeployFailed, "web.shop goes back to revision 1", "web.yaml", fmt.Sprintf(web, 1),
+	deploy(app.ReleaseFailed, "web.shop goes back to revision 1", "web.yaml", fmt.Sprintf(web, 1),
 		"new.yaml", "name: new\nimage: IMAGE\ncommand: [exit, '3']")
 	unchanged()
 
 	// A migration that has run isn't taken back, which would run the old one again.
 	job := "services: {job: {image: IMAGE, command: [exit, '0', v%d]}, next: {image: IMAGE, command: [%s], expose: [8080],\n" +
 		"  depends_on: {job: {condition: service_completed_successfully}}}}"
-	deploy(app.DeploySucceeded, "job.shop created.", "compose.yaml", fmt.Sprintf(job, 1, "serve"))
-	deploy(app.DeployFailed, "job.shop stays at revision 2", "compose.yaml", fmt.Sprintf(job, 2, "exit, '1'"))
+	deploy(app.ReleaseSucceeded, "job.shop created.", "compose.yaml", fmt.Sprintf(job, 1, "serve"))
+	deploy(app.ReleaseFailed, "job.shop stays at revision 2", "compose.yaml", fmt.Sprintf(job, 2, "exit, '1'"))
 	must(0, errors.Join(c.RemoveApp(ctx, "job.shop", false), c.RemoveApp(ctx, "next.shop", false)))(t)
 
 	// A secret goes back with its app, also if that gets its settings back by an update.
 	vault := "services: {vault: {image: IMAGE, expose: [8080], secrets: [key]%s}}\nsecrets: {key: {file: key}}"
-	deploy(app.DeploySucceeded, "vault.shop created.", "key", "one", "compose.yaml", fmt.Sprintf(vault, ""))
-	deploy(app.DeployFailed, "key.shop was restored to its previous value", "key", "two",
+	deploy(app.ReleaseSucceeded, "vault.shop created.", "key", "one", "compose.yaml", fmt.Sprintf(vault, ""))
+	deploy(app.ReleaseFailed, "key.shop was restored to its previous value", "key", "two",
 		"compose.yaml", fmt.Sprintf(vault, ", stop_grace_period: 3s}, bad: {image: IMAGE, command: [exit, '3']"))
 	if n := c.Status("vault.shop").App.Revision; n != 1 || must(c.SetSecret(ctx, "key.shop", []byte("one"), true))(t).Changed {
 		t.Errorf("got revision %d, want the first one with its secret", n)
@@ -129,7 +129,7 @@ volumes: {data: {}}`)
 		{"name: former\nimage: IMAGE\ncompose: true\norigin: {one_off: true, auto_remove: true}", "never deletes a volume"},
 	} {
 		name := map[bool]string{true: "compose.yaml", false: "lattice.yaml"}[strings.HasPrefix(tt.file, "services")]
-		if text := deploy(app.DeployFailed, tt.want, name, tt.file); strings.Contains(text, "hush") || strings.Contains(text, "Creating") {
+		if text := deploy(app.ReleaseFailed, tt.want, name, tt.file); strings.Contains(text, "hush") || strings.Contains(text, "Creating") {
 			t.Errorf("%s: something was read or changed:\n%s", tt.file, text)
 		}
 	}
@@ -144,12 +144,12 @@ volumes: {data: {}}`)
 	}
 
 	expectDeploy(t, editor.Client, beginDeploy(t, editor.Client, "lattice.yaml", "name: a\nimage: IMAGE\nroutes: [{host: a.example.org}]"),
-		app.DeployFailed, "add-domain")
+		app.ReleaseFailed, "add-domain")
 	common := []string{"compose.yaml", "services: {common: {image: cluster/test, expose: [8080]}}"}
-	deploy(app.DeploySucceeded, "common.shop created.", common...)
+	deploy(app.ReleaseSucceeded, "common.shop created.", common...)
 	must(0, c.RemoveApp(ctx, "common.shop", false))(t)
-	expectDeploy(t, editor.Client, beginDeploy(t, editor.Client, common...), app.DeployFailed, "can't use the image cluster/test")
-	if d := must(viewer.Deploys(ctx))(t)[0]; d.State != app.DeployFailed || strings.Contains(d.Error, "cluster/test") {
+	expectDeploy(t, editor.Client, beginDeploy(t, editor.Client, common...), app.ReleaseFailed, "can't use the image cluster/test")
+	if d := must(viewer.Releases(ctx))(t)[0]; d.State != app.ReleaseFailed || strings.Contains(d.Error, "cluster/test") {
 		t.Errorf("a viewer sees %+v, want a failure without its text", d)
 	}
 
@@ -163,15 +163,15 @@ volumes: {data: {}}`)
 	c.Wait("its app exists", func() bool { return slices.Contains(appNames(t, c), "slow.shop") })
 	queued := beginDeploy(t, editor.Client, "lattice.yaml", "name: late\nimage: IMAGE")
 	must(c.ChangeUser(ctx, "shop-editor", api.UserChange{Rights: &api.UserRights{Role: "viewer"}}))(t)
-	must(0, c.CancelDeploy(ctx, stuck.ID))(t)
-	expectDeploy(t, c.Client, stuck, app.DeployCancelled, "slow.shop was removed, because")
-	expectDeploy(t, c.Client, queued, app.DeployFailed, "read-only")
-	if err := c.CancelDeploy(ctx, stuck.ID); !errors.Is(err, app.ErrConflict) {
+	must(0, c.CancelRelease(ctx, stuck.ID))(t)
+	expectDeploy(t, c.Client, stuck, app.ReleaseCancelled, "slow.shop was removed, because")
+	expectDeploy(t, c.Client, queued, app.ReleaseFailed, "read-only")
+	if err := c.CancelRelease(ctx, stuck.ID); !errors.Is(err, app.ErrConflict) {
 		t.Errorf("cancelling it again: got %v, want a conflict", err)
 	}
 
 	unchanged()
-	if n := len(must(c.Deploys(ctx))(t)); n > 22 {
+	if n := len(must(c.Releases(ctx))(t)); n > 22 {
 		t.Errorf("%d deploys are kept, want at most 20 and two successes", n)
 	}
 }
@@ -254,10 +254,10 @@ func TestCommitRenamesAService(t *testing.T) {
 	commit("new", "serve")
 	must(c.SyncRepository(ctx, "shop", false))(t)
 	c.Wait("the old one is being removed", func() bool { return slices.Equal(appNames(t, c), []string{"new.shop"}) })
-	d := must(c.Deploys(ctx))(t)[0]
-	must(0, c.CancelDeploy(ctx, d.ID))(t)
+	d := must(c.Releases(ctx))(t)[0]
+	must(0, c.CancelRelease(ctx, d.ID))(t)
 	close(cancelled)
-	expectDeploy(t, c.Client, d, app.DeploySucceeded, "")
+	expectDeploy(t, c.Client, d, app.ReleaseSucceeded, "")
 	if got := c.Status("new.shop").App.PortRoutes; len(got) != 1 || got[0].ExternalPort != port {
 		t.Errorf("got %+v, want port %d", got, port)
 	}
@@ -269,12 +269,12 @@ func TestDeployOfALeaderThatDies(t *testing.T) {
 	c := clustertest.NewThree(t)
 	must(0, c.PushImage("cluster/shop/web", c.Ready.Token))(t)
 	const web = "name: web\nimage: IMAGE\nstart_timeout: 10m\n"
-	expectDeploy(t, c.Client, beginDeploy(t, c.Client, "lattice.yaml", web), app.DeploySucceeded, "")
+	expectDeploy(t, c.Client, beginDeploy(t, c.Client, "lattice.yaml", web), app.ReleaseSucceeded, "")
 	d := beginDeploy(t, c.Client, "web.yaml", web+"command: [sleep]", "new.yaml", "name: new\nimage: IMAGE")
 	c.Wait("it has changed both apps", func() bool { return len(appNames(t, c)) == 2 && c.Status("web.shop").App.Revision == 2 })
 	c.Leader().PowerOff()
 	c.Leader()
-	expectDeploy(t, c.Client, d, app.DeployInterrupted, "web.shop goes back to revision 1")
+	expectDeploy(t, c.Client, d, app.ReleaseInterrupted, "web.shop goes back to revision 1")
 	if names := appNames(t, c); len(names) != 1 || c.Status("web.shop").App.Revision != 1 {
 		t.Errorf("got the apps %v, want only the first revision of web", names)
 	}

@@ -65,9 +65,9 @@ func (c *busyShop) leaveDuringMigration() string {
 }
 
 // awaitRelease waits for the end of a release, which must have a state, and returns its output.
-func (c *busyShop) awaitRelease(id string, want app.DeployState) (output string) {
+func (c *busyShop) awaitRelease(id string, want app.ReleaseState) (output string) {
 	c.t.Helper()
-	if d := must(c.FollowDeploy(c.t.Context(), id, func(text string) { output += text }))(c.t); d.State != want {
+	if d := must(c.FollowRelease(c.t.Context(), id, func(text string) { output += text }))(c.t); d.State != want {
 		c.t.Fatalf("the release is %s (%s), want %s:\n%s", d.State, d.Error, want, output)
 	}
 	return output
@@ -78,7 +78,7 @@ func (c *busyShop) hasDeployAlert() bool {
 }
 
 func (c *busyShop) testPlanOutlastsItsCommand() {
-	output := c.awaitRelease(c.leaveDuringMigration(), app.DeploySucceeded)
+	output := c.awaitRelease(c.leaveDuringMigration(), app.ReleaseSucceeded)
 	c.expectVersion("shop", 2)
 	if !strings.Contains(output, "web.shop updated") {
 		c.t.Errorf("the release's output is %q", output)
@@ -92,7 +92,7 @@ func (c *busyShop) testUnattendedFailureIsAnAlert() {
 	id := c.leaveDuringMigration()
 	must(c.Order(c.t.Context(), "migrate.shop", app.Order{Action: app.OrderKill}))(c.t)
 
-	c.awaitRelease(id, app.DeployFailed)
+	c.awaitRelease(id, app.ReleaseFailed)
 	c.expectVersion("shop", 1)
 	c.Wait("there is an alert", c.hasDeployAlert)
 }
@@ -109,7 +109,7 @@ func (c *busyShop) testLostForegroundGetsItsPoliciesBack() {
 	leave(client.ErrDetached)
 	<-running
 
-	c.awaitRelease(c.newest(app.OperationDeploy, app.OperationRunning).ID, app.DeploySucceeded)
+	c.awaitRelease(c.newest(app.OperationDeploy, app.OperationRunning).ID, app.ReleaseSucceeded)
 	c.expectVersion("shop", 2)
 	c.Wait("web is restarted after a failure", func() bool { return c.Status("web.shop").App.Restart == app.RestartOnFailure })
 }
@@ -138,7 +138,7 @@ func (c *busyShop) testInterruptedPlanIsUndone() {
 	c.expectOutput("The brain undoes the release: 'ltc release show " + id)
 
 	check(c.t, <-c.up(3))
-	c.awaitRelease(id, app.DeployInterrupted)
+	c.awaitRelease(id, app.ReleaseInterrupted)
 	if got := c.joined(&c.steps); got != "begin-1 end-1 begin-2 end-2 begin-3 end-3" {
 		c.t.Errorf("the migrations ran as %s", got)
 	}
@@ -154,7 +154,7 @@ func (c *busyShop) testPlanEndsWithItsUser() {
 	if err := <-running; !errors.Is(err, app.ErrUnauthorized) {
 		c.t.Errorf("got %v", err)
 	}
-	c.awaitRelease(o.ID, app.DeployInterrupted)
+	c.awaitRelease(o.ID, app.ReleaseInterrupted)
 	c.expectVersion("shop", 1)
 }
 
@@ -192,7 +192,7 @@ func (c *busyShop) testPlanHasOnlyItsUsersRights() {
 			"Want": {"name": "root.shop", "image": "cluster/shop/web", "instances": 1, "privileged": true}}]}`,
 	} {
 		id, progress := c.submit(editor, text)
-		must(c.FollowDeploy(c.t.Context(), id, func(string) {}))(c.t)
+		must(c.FollowRelease(c.t.Context(), id, func(string) {}))(c.t)
 		if !strings.Contains(progress, `"outcome"`) || strings.Contains(progress, "4711") {
 			c.t.Errorf("%s: the progress is %s", text, progress)
 		}
@@ -214,7 +214,7 @@ func (c *busyShop) testMalformedPlanOnlyFails() {
 			{"App": "web.shop", "Action": "keep", "DependsOn": [{"App": "gone.shop", "Restart": true}]}]}`,
 	} {
 		id, _ := c.submit(editor, text)
-		c.awaitRelease(id, app.DeployFailed)
+		c.awaitRelease(id, app.ReleaseFailed)
 	}
 	check(c.t, <-c.up(2))
 }

@@ -101,7 +101,7 @@ services:
 		t.Errorf("the service that follows nothing has the revision %d and the events %q", revision, events)
 	}
 
-	releases := slices.DeleteFunc(must(f.Deploys(f.t.Context()))(f.t), func(d app.Deploy) bool {
+	releases := slices.DeleteFunc(must(f.Releases(f.t.Context()))(f.t), func(d app.Release) bool {
 		return d.Project != "blog" || d.Trigger != app.TriggerUpdate
 	})
 	if len(releases) != 2 {

@@ -213,14 +213,14 @@ services:
 	files.expectNoChange("staging")
 
 	for _, d := range must(c.ChangeVariables(ctx, "staging", app.VariablesChange{Set: map[string]string{"KEY": "other"}}))(t) {
-		expectDeploy(t, c.Client, d, app.DeploySucceeded, "")
+		expectDeploy(t, c.Client, d, app.ReleaseSucceeded, "")
 	}
 	expect("web.staging", "GREETING", "other pay://other")
 	w.expectNoChange("staging")
 
 	text := string(must(os.ReadFile(filepath.Join(w.source.Dir, "compose.yaml")))(t))
 	sent := app.DeployRequest{Project: "staging", Name: "shop", Files: map[string]string{"compose.yaml": "name: shop" + text}}
-	expectDeploy(t, c.Client, must(c.StartDeploy(ctx, sent))(t), app.DeploySucceeded, "is a fork of shop")
+	expectDeploy(t, c.Client, must(c.StartDeploy(ctx, sent))(t), app.ReleaseSucceeded, "is a fork of shop")
 	expect("web.staging", "GREETING", "other pay://other")
 	expectUntouched()
 }

@@ -61,16 +61,16 @@ func (c *busyShop) paint(colour string) {
 	c.awaitNewestRelease()
 }
 
-func (c *busyShop) awaitNewestRelease() app.Deploy {
+func (c *busyShop) awaitNewestRelease() app.Release {
 	c.t.Helper()
-	newest := must(c.Deploys(c.t.Context()))(c.t)[0]
-	return must(c.FollowDeploy(c.t.Context(), newest.ID, func(string) {}))(c.t)
+	newest := must(c.Releases(c.t.Context()))(c.t)[0]
+	return must(c.FollowRelease(c.t.Context(), newest.ID, func(string) {}))(c.t)
 }
 
 func (c *busyShop) expectHistory(want ...string) {
 	c.t.Helper()
 	var got []string
-	for _, d := range slices.Backward(must(c.Deploys(c.t.Context()))(c.t)) {
+	for _, d := range slices.Backward(must(c.Releases(c.t.Context()))(c.t)) {
 		got = append(got, strings.TrimSpace(fmt.Sprint(d.Number, " ", d.Trigger, " ", d.State, " ", d.Subject)))
 	}
 	if !slices.Equal(got, want) {
@@ -88,7 +88,7 @@ func (c *busyShop) expectColour(want string) {
 func (c *busyShop) rollBack(release int) {
 	c.t.Helper()
 	must(c.RollBackProject(c.t.Context(), app.ProjectRollback{Project: "shop", Release: release}))(c.t)
-	if d := c.awaitNewestRelease(); d.State != app.DeploySucceeded {
+	if d := c.awaitNewestRelease(); d.State != app.ReleaseSucceeded {
 		c.t.Fatalf("the rollback has ended as %s: %s", d.State, d.Error)
 	}
 }
@@ -152,7 +152,7 @@ func (c *busyShop) testEditOutlastsItsLeaderAndIsCancelled() {
 	c.WaitRunning("extra.shop", 2)
 	paint := func(a *app.App) { a.Env = map[string]string{"COLOUR": "red"} }
 	check(c.t, editApp(ctx, c.Client, "extra.shop", app.RolloutOptions{Strategy: app.Canary}, paint))
-	canary := must(c.Deploys(ctx))(c.t)[0]
+	canary := must(c.Releases(ctx))(c.t)[0]
 
 	c.Brain.Stop()
 	c.Brain.Start()
@@ -160,7 +160,7 @@ func (c *busyShop) testEditOutlastsItsLeaderAndIsCancelled() {
 	check(c.t, <-c.up(2)) // it doesn't wait for the canary
 
 	check(c.t, c.CancelOperation(ctx, canary.ID))
-	must(c.FollowDeploy(ctx, canary.ID, func(string) {}))(c.t)
+	must(c.FollowRelease(ctx, canary.ID, func(string) {}))(c.t)
 	c.expectHistory("1 up succeeded", "2 edit succeeded create extra.shop", "3 edit cancelled update extra.shop", "4 up succeeded")
 	if got := c.Status("extra.shop").App.Env["COLOUR"]; got != "" {
 		c.t.Errorf("the colour is still %s", got)
@@ -174,7 +174,7 @@ func (c *busyShop) testEditsDisplaceNoDeploy() {
 		c.Create(fmt.Sprintf("extra-%d.shop", i), 0, app.Spec{})
 	}
 
-	if all := must(c.Deploys(c.t.Context()))(c.t); len(all) != 23 || all[0].Number != 28 || all[22].Number != 1 {
+	if all := must(c.Releases(c.t.Context()))(c.t); len(all) != 23 || all[0].Number != 28 || all[22].Number != 1 {
 		c.t.Errorf("want the 3 deploys and 20 edits, got %+v", all)
 	}
 }

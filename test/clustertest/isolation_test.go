@@ -216,7 +216,7 @@ func newVictim(t *testing.T) *victim {
 		image, image + "@" + web.Digest, web.DefaultHost(0), web.DefaultHost(0) + ".lattice.test", build.Name, files,
 	}
 	deploy := must(v.owner.StartDeploy(ctx, app.DeployRequest{Project: "zebra", Files: map[string]string{"compose.yaml": "hush: 1"}}))(t)
-	v.names = append(v.names, must(v.owner.FollowDeploy(ctx, deploy.ID, func(string) {}))(t).ID)
+	v.names = append(v.names, must(v.owner.FollowRelease(ctx, deploy.ID, func(string) {}))(t).ID)
 	for _, volume := range must(c.Volumes(ctx))(t) {
 		backup := must(c.BackUpVolume(ctx, volume.ID, api.VolumeBackupRequest{OrArchive: true}, func(app.VolumeProgress) {}))(t)
 		v.names = append(v.names, volume.ID, volume.VolumeKey.String(), backup.Name)

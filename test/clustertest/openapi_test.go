@@ -63,12 +63,12 @@ const webApp = `{"name": "web", "image": "cluster/test", "env": {"GREETING": "he
 
 func (a *apiTour) operations() {
 	a.do(`POST /deploys/reserve {"project": "reserved", "key": "k"}`)
-	release := decoded[app.Deploy](a.t, a.do(`POST /deploys/begin {"project": "late", "trigger": "up", "key": "k", "changed": ["web.late"]}`))
+	release := decoded[app.Release](a.t, a.do(`POST /deploys/begin {"project": "late", "trigger": "up", "key": "k", "changed": ["web.late"]}`))
 	a.do(`GET /operations`)
 	a.do(`GET /operations/` + release.ID)
 	a.do(`GET /operations/` + release.ID + `?watch=true`)
 	a.do(`POST /operations/` + release.ID + `/cancel`)
-	must(a.c.FollowDeploy(a.t.Context(), release.ID, func(string) {}))(a.t)
+	must(a.c.FollowRelease(a.t.Context(), release.ID, func(string) {}))(a.t)
 
 	a.do(`POST /deploys/begin {"project": "planned", "trigger": "up", "key": "k", "changed": ["web.planned"]}`)
 	a.do(`POST /deploys/execute {"projects": ["planned"], "key": "k", "plan": {}}`)
@@ -118,15 +118,15 @@ func (a *apiTour) tasks() {
 	a.do(`POST /deploys/plan` + files)
 	must(0, a.c.PushImage("cluster/demo/a", a.c.Ready.Token))(a.t)
 
-	deploy := decoded[app.Deploy](a.t, a.do(`POST /deploys {"project": "demo", "files": {"a.yaml":
+	deploy := decoded[app.Release](a.t, a.do(`POST /deploys {"project": "demo", "files": {"a.yaml":
 		"name: a\nimage: cluster/demo/a\ncommand: [sleep]"}}`)) // it never becomes healthy
 	for _, request := range []string{"GET /deploys?project=demo", "GET /deploys/ID", "GET /deploys/ID/output?offset=0&wait=true",
 		"POST /deploys/ID/cancel"} {
 		a.do(strings.Replace(request, "ID", deploy.ID, 1))
 	}
 
-	must(a.c.FollowDeploy(a.t.Context(), deploy.ID, func(string) {}))(a.t)
-	deploy = decoded[app.Deploy](a.t, a.do(`POST /deploys/begin {"project": "default", "trigger": "apply", "key": "k", "apps": ["web"],
+	must(a.c.FollowRelease(a.t.Context(), deploy.ID, func(string) {}))(a.t)
+	deploy = decoded[app.Release](a.t, a.do(`POST /deploys/begin {"project": "default", "trigger": "apply", "key": "k", "apps": ["web"],
 		"source": {"parts": [{"dir": "/web", "files": [{"path": "/web/lattice.yaml", "content": "{}"}]}]}}`))
 	a.do(`POST /deploys/` + deploy.ID + `/report {"progress": "succeeded"}`)
 	a.do(`GET /deploys/` + deploy.ID + `/files`)

@@ -409,7 +409,7 @@ func (c *busyShop) testCancellationReachesTheClient() {
 	if err := <-running; err == nil || time.Since(began) > app.ReleaseLease {
 		c.t.Errorf("after %v, the command ends with %v", time.Since(began), err)
 	}
-	must(c.FollowDeploy(c.t.Context(), id, func(text string) { c.note(&c.output, text) }))(c.t)
+	must(c.FollowRelease(c.t.Context(), id, func(text string) { c.note(&c.output, text) }))(c.t)
 	c.expectOutput("migrate.shop is still running")
 }
 

@@ -84,8 +84,8 @@ func (c *faultShop) deploy() trial {
 func (c *faultShop) rollBackProject() trial {
 	now, next := c.nextVersion()
 	number := 0
-	for _, d := range must(c.Deploys(c.t.Context()))(c.t) {
-		if d.State == app.DeploySucceeded {
+	for _, d := range must(c.Releases(c.t.Context()))(c.t) {
+		if d.State == app.ReleaseSucceeded {
 			number = max(number, d.Number)
 		}
 	}
@@ -97,7 +97,7 @@ func (c *faultShop) rollBackProject() trial {
 		if err != nil {
 			return err
 		}
-		return onlyError(c.FollowDeploy(ctx, d.ID, ignoreStep))
+		return onlyError(c.FollowRelease(ctx, d.ID, ignoreStep))
 	}
 	return trial{run: run, isDone: c.runs(now), isUndone: c.runs(next)}
 }
@@ -167,7 +167,8 @@ func (c *faultShop) refresh() trial {
 }
 
 func (c *faultShop) drill() trial {
-	if c.rounds++; c.rounds == 1 {
+	c.rounds++
+	if c.rounds == 1 {
 		scope := app.BackupScope{Project: "shop"}
 		check(c.t, c.PlanBackups(c.t.Context(), scope, app.VolumeBackupPlan{Cron: "@every 1000h"}))
 		check(c.t, c.BackUp(c.t.Context(), api.BackupRequest{BackupScope: scope}, ignoreProgress))

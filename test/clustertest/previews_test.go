@@ -35,7 +35,7 @@ func awaitPreview(t *testing.T, c *clustertest.Cluster, branch, commit string, s
 		return p.Commit == commit && (p.State == state || p.State == app.PreviewFailed)
 	})
 	if p.State != state {
-		d, _ := c.FollowDeploy(t.Context(), p.Deploy, func(string) {})
+		d, _ := c.FollowRelease(t.Context(), p.Deploy, func(string) {})
 		t.Fatalf("got %+v: %s", p, d.Error)
 	}
 	return p
@@ -59,7 +59,7 @@ func expectPreviewGone(t *testing.T, c *clustertest.Cluster, name string) {
 	ctx := t.Context()
 	for _, list := range []any{
 		must(c.Apps(ctx))(t), must(c.Volumes(ctx))(t), must(c.Projects(ctx))(t), must(c.Images(ctx))(t), must(c.Secrets(ctx))(t),
-		must(c.Deploys(ctx))(t), must(c.Previews(ctx, "shop"))(t),
+		must(c.Releases(ctx))(t), must(c.Previews(ctx, "shop"))(t),
 	} {
 		if text := encoded(list); strings.Contains(text, name) {
 			t.Errorf("%s is left in %s", name, text)
@@ -101,7 +101,7 @@ func TestPreviewsOfAFollowedRepository(t *testing.T) {
 	t.Log("a failure has advice, which works")
 	commit := syncCommit(t, c, repo, strings.Replace(shopFile("3"), ":-none", ":?", 1))
 	failed := awaitPreview(t, c, "a/x", commit, app.PreviewFailed)
-	expectDeploy(t, c.Client, app.Deploy{ID: failed.Deploy}, app.DeployFailed, "ltc fork settings shop --env")
+	expectDeploy(t, c.Client, app.Release{ID: failed.Deploy}, app.ReleaseFailed, "ltc fork settings shop --env")
 	must(c.ChangeForkSettings(ctx, "shop", app.ForkSettingsChange{Set: map[string]string{"WORD": "test"}}))(t)
 	must(c.SyncRepository(ctx, "shop", false))(t)
 	p = awaitPreview(t, c, "a/x", commit, app.PreviewReady)
@@ -185,7 +185,7 @@ func TestPreviewsFromCI(t *testing.T) {
 	must(0, c.PushImage("cluster/shop/web", c.Ready.Token))(t)
 	file := shopFile("1") + "    depends_on: {migrate: {condition: service_completed_successfully}}\n" +
 		"  migrate: {image: cluster/shop/web, command: [exit, '0']}\n"
-	expectDeploy(t, c.Client, beginDeploy(t, c.Client, "compose.yaml", file), app.DeploySucceeded, "")
+	expectDeploy(t, c.Client, beginDeploy(t, c.Client, "compose.yaml", file), app.ReleaseSucceeded, "")
 
 	deploy := func(images map[string]string, files ...string) app.Preview {
 		t.Helper()
@@ -193,7 +193,7 @@ func TestPreviewsFromCI(t *testing.T) {
 		p := must(ci.ProvidePreview(ctx, "shop", app.PreviewRequest{Branch: "pr", NeedsApps: files == nil}))(t)
 		must(ci.AwaitFork(ctx, p.Fork, ignoreStep))(t)
 		upload := api.DeployUpload{Name: p.Fork + "/" + p.Set, Branch: "pr", Images: images, NoFiles: files == nil}
-		expectDeploy(t, ci, must(ci.UploadDeploy(ctx, upload, tarOf(files...)))(t), app.DeploySucceeded, "")
+		expectDeploy(t, ci, must(ci.UploadDeploy(ctx, upload, tarOf(files...)))(t), app.ReleaseSucceeded, "")
 
 		for name, image := range images {
 			if got := c.Status(name + "." + p.Fork).App.Digest; got != must(c.ImageTags(ctx, "shop", image))(t)[0].Digest {

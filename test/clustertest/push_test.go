@@ -189,8 +189,8 @@ func TestGitPush(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.Wait("the deploy to be cancelled", func() bool {
-		return slices.ContainsFunc(must(c.Deploys(t.Context()))(t), func(d app.Deploy) bool {
-			return d.Commit == four && d.State == app.DeployCancelled
+		return slices.ContainsFunc(must(c.Releases(t.Context()))(t), func(d app.Release) bool {
+			return d.Commit == four && d.State == app.ReleaseCancelled
 		})
 	})
 	runs("three", three)

@@ -182,7 +182,7 @@ func testRehearsalsOfImages(t *testing.T) {
 	time.Sleep(5 * time.Minute)
 	expectUntouched()
 	expectRehearsalForks(t, c, "rehearsal-2-shop rehearsal-update-shop")
-	updates := slices.DeleteFunc(must(c.Deploys(ctx))(t), func(d app.Deploy) bool { return d.Trigger != app.TriggerUpdate })
+	updates := slices.DeleteFunc(must(c.Releases(ctx))(t), func(d app.Release) bool { return d.Trigger != app.TriggerUpdate })
 	if len(updates) != 1 || !strings.Contains(updates[0].Error, "the rehearsal has failed") {
 		t.Fatalf("got %+v, want one failed update", updates)
 	}
@@ -208,7 +208,7 @@ func TestRehearsalsOnTheBrain(t *testing.T) {
 
 	must(c.ChangeVariables(ctx, "shop", app.VariablesChange{Set: map[string]string{"KEY": "live"}}))(t)
 	must(c.ChangeForkSettings(ctx, "shop", app.ForkSettingsChange{Set: map[string]string{"KEY": "test"}}))(t)
-	expectDeploy(t, editor, beginDeploy(t, editor, "compose.yaml", fmt.Sprintf(file, "1", "")), app.DeploySucceeded, "")
+	expectDeploy(t, editor, beginDeploy(t, editor, "compose.yaml", fmt.Sprintf(file, "1", "")), app.ReleaseSucceeded, "")
 
 	host, _, _ := net.SplitHostPort(c.Brain.HTTP)
 	ann := newPusher(t, c, editor)
@@ -221,7 +221,7 @@ func TestRehearsalsOnTheBrain(t *testing.T) {
 
 	must(c.ChangeForkSettings(ctx, "shop", app.ForkSettingsChange{Rehearse: new(true)}))(t)
 	d := must(editor.ChangeVariables(ctx, "shop", app.VariablesChange{Set: map[string]string{"KEY": "rotated"}}))(t)[0]
-	if text := expectDeploy(t, editor, d, app.DeploySucceeded, "The rehearsal has succeeded"); strings.Contains(text, "//web-rehearsal") {
+	if text := expectDeploy(t, editor, d, app.ReleaseSucceeded, "The rehearsal has succeeded"); strings.Contains(text, "//web-rehearsal") {
 		t.Errorf("the deploy names a URL of its fork:\n%s", text)
 	}
 	expectRehearsalForks(t, c, "")

@@ -133,7 +133,7 @@ func TestRestoringDataUndoesAMigration(t *testing.T) {
 
 			if tt.project {
 				d := must(s.RollBackProject(ctx, app.ProjectRollback{Project: "shop", RestoreData: true}))(t)
-				expectDeploy(t, s.Client, d, app.DeploySucceeded, "from before release 2")
+				expectDeploy(t, s.Client, d, app.ReleaseSucceeded, "from before release 2")
 			} else {
 				must(s.RollbackData(ctx, "web.shop", app.RestoreData))(t)
 			}

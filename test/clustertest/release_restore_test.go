@@ -64,7 +64,7 @@ func TestRestoreKeepsTheWritesSinceARecovery(t *testing.T) {
 
 		fail("b")
 		d := must(s.RollBackProject(t.Context(), app.ProjectRollback{Project: "shop", RestoreData: true}))(t)
-		expectDeploy(t, s.Client, d, app.DeploySucceeded, "from before release 3")
+		expectDeploy(t, s.Client, d, app.ReleaseSucceeded, "from before release 3")
 		s.expectSchema("new orders")
 	})
 }
@@ -134,13 +134,13 @@ func TestFaultsDuringARestore(t *testing.T) {
 				s.cell.Reconnect()
 			}
 
-			d = must(s.FollowDeploy(ctx, d.ID, func(string) {}))(t)
-			if (d.State == app.DeploySucceeded) != tt.stored || d.RestoredData != tt.stored {
+			d = must(s.FollowRelease(ctx, d.ID, func(string) {}))(t)
+			if (d.State == app.ReleaseSucceeded) != tt.stored || d.RestoredData != tt.stored {
 				t.Fatalf("the rollback has ended as %+v", d)
 			}
 			if !tt.stored {
 				s.expectVersion(2, "new")
-				expectDeploy(t, s.Client, must(s.RollBackProject(ctx, request))(t), app.DeploySucceeded, "from before release 2")
+				expectDeploy(t, s.Client, must(s.RollBackProject(ctx, request))(t), app.ReleaseSucceeded, "from before release 2")
 			}
 			s.expectVersion(1, "old")
 		})

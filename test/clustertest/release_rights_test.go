@@ -44,8 +44,8 @@ func testUndoGivesEditorsNoAccess(t *testing.T) {
 	a.Declared = nil
 	must(editor.CreateApp(ctx, a))(t)
 
-	must(0, editor.ReportRelease(ctx, d.ID, app.ReleaseReport{Progress: app.ReleaseFailed}))(t)
-	expectDeploy(t, c.Client, d, app.DeployFailed, "")
+	must(0, editor.ReportRelease(ctx, d.ID, app.ReleaseReport{Progress: app.ReportedFailed}))(t)
+	expectDeploy(t, c.Client, d, app.ReleaseFailed, "")
 	for _, s := range must(c.Apps(t.Context()))(t) {
 		if s.App.Privileged || s.App.HasGrants() {
 			t.Errorf("%s has its access to the cell again", s.App.Name)
@@ -54,7 +54,7 @@ func testUndoGivesEditorsNoAccess(t *testing.T) {
 }
 
 // releaseEdit changes web.shop in a local release, and leaves the release open.
-func releaseEdit(t *testing.T, c *clustertest.Cluster, who *client.Client, edit func(*app.App)) app.Deploy {
+func releaseEdit(t *testing.T, c *clustertest.Cluster, who *client.Client, edit func(*app.App)) app.Release {
 	t.Helper()
 	key := app.NewGUID()
 	ctx := app.WithReleaseKey(t.Context(), key)
@@ -78,10 +78,10 @@ func testUndoOfRemovedPrivileges(t *testing.T) {
 	c.Create("web.shop", 1, app.Spec{Privileged: true})
 
 	drop := func(a *app.App) { a.Privileged = false }
-	cancel := func(who *client.Client, d app.Deploy, privileged bool) {
+	cancel := func(who *client.Client, d app.Release, privileged bool) {
 		t.Helper()
-		must(0, who.CancelDeploy(ctx, d.ID))(t)
-		out := expectDeploy(t, c.Client, d, app.DeployCancelled, "")
+		must(0, who.CancelRelease(ctx, d.ID))(t)
+		out := expectDeploy(t, c.Client, d, app.ReleaseCancelled, "")
 		if got := c.Status("web.shop").App.Privileged; got != privileged {
 			t.Fatalf("privileged is %t after:\n%s", got, out)
 		}
@@ -89,7 +89,7 @@ func testUndoOfRemovedPrivileges(t *testing.T) {
 
 	cancel(editor, releaseEdit(t, c, c.Client, func(a *app.App) { a.Env = map[string]string{"A": "1"} }), true)
 	d := releaseEdit(t, c, c.Client, drop)
-	if err := editor.CancelDeploy(ctx, d.ID); !errors.Is(err, app.ErrForbidden) {
+	if err := editor.CancelRelease(ctx, d.ID); !errors.Is(err, app.ErrForbidden) {
 		t.Fatalf("got %v, want a refusal", err)
 	}
 	cancel(c.Client, d, true)
@@ -112,8 +112,8 @@ func testFailureOfAnAdminsRelease(t *testing.T) {
 	for _, editorsProject := range []string{"blog", "shop"} {
 		addUser(t, c, "editor", editorsProject)
 		d := releaseEdit(t, c, c.Client, func(a *app.App) { a.Privileged = false })
-		must(0, c.ReportRelease(t.Context(), d.ID, app.ReleaseReport{Progress: app.ReleaseFailed}))(t)
-		out := expectDeploy(t, c.Client, d, app.DeployFailed, "")
+		must(0, c.ReportRelease(t.Context(), d.ID, app.ReleaseReport{Progress: app.ReportedFailed}))(t)
+		out := expectDeploy(t, c.Client, d, app.ReleaseFailed, "")
 		if got := c.Status("web.shop").App.Privileged; got != (editorsProject == "blog") {
 			t.Fatalf("with an editor of %s, privileged is %t after:\n%s", editorsProject, got, out)
 		}
@@ -148,7 +148,7 @@ func testUndoAfterARevocation(t *testing.T) {
 		c.Brain.Stop()
 		c.Brain.Start()
 
-		out := expectDeploy(t, c.Client, d, app.DeployInterrupted, "")
+		out := expectDeploy(t, c.Client, d, app.ReleaseInterrupted, "")
 		if len(c.Status("web.shop").App.Networks) != want || len(must(c.LogDrains(t.Context()))(t)) != want {
 			t.Fatalf("want %d networks and drains after:\n%s", want, out)
 		}
@@ -172,10 +172,10 @@ func testRollbackToADirectory(t *testing.T) {
 			a.Compose = true
 			a.Volumes = volumes
 		})
-		must(0, c.ReportRelease(ctx, d.ID, app.ReleaseReport{Progress: app.ReleaseSucceeded}))(t)
+		must(0, c.ReportRelease(ctx, d.ID, app.ReleaseReport{Progress: app.ReportedSucceeded}))(t)
 	}
 
-	rollBackWith := func(env map[string]string) (app.Deploy, error) {
+	rollBackWith := func(env map[string]string) (app.Release, error) {
 		time.Sleep(time.Minute)
 		a := c.Status("web.shop").App
 		a.Env = env
@@ -185,5 +185,5 @@ func testRollbackToADirectory(t *testing.T) {
 	if _, err := rollBackWith(map[string]string{"LD_PRELOAD": "x"}); err == nil || !strings.Contains(err.Error(), "an editor may have") {
 		t.Fatalf("got %v, want a refusal", err)
 	}
-	expectDeploy(t, c.Client, must(rollBackWith(nil))(t), app.DeploySucceeded, "")
+	expectDeploy(t, c.Client, must(rollBackWith(nil))(t), app.ReleaseSucceeded, "")
 }

@@ -113,9 +113,9 @@ func (r *releasing) expect(version int, others ...string) {
 }
 
 // expectNewest waits for the end of the newest release.
-func (r *releasing) expectNewest(number int, state app.DeployState) {
+func (r *releasing) expectNewest(number int, state app.ReleaseState) {
 	r.t.Helper()
-	d := must(r.Deploys(r.t.Context()))(r.t)[0]
+	d := must(r.Releases(r.t.Context()))(r.t)[0]
 	expectDeploy(r.t, r.Client, d, state, "")
 	if d.Number != number {
 		r.t.Fatalf("the newest release is %d, want %d", d.Number, number)
@@ -132,7 +132,7 @@ func (r *releasing) change(ctx context.Context, name string, edit func(*app.App)
 func (r *releasing) rollBack(number int) {
 	r.t.Helper()
 	d := must(r.RollBackProject(r.t.Context(), app.ProjectRollback{Project: "shop", Release: number}))(r.t)
-	expectDeploy(r.t, r.Client, d, app.DeploySucceeded, "")
+	expectDeploy(r.t, r.Client, d, app.ReleaseSucceeded, "")
 }
 
 // beginHalf acts as a client that changes web, but never gets to worker. It returns the context of its requests.
@@ -164,23 +164,23 @@ func (r *releasing) expectDomain() {
 
 func releaseFailsAsAWhole(r *releasing) {
 	r.up(1, "")
-	r.expectNewest(1, app.DeploySucceeded)
+	r.expectNewest(1, app.ReleaseSucceeded)
 
 	r.source.Host = "b"
 	if err := execute.New(&r.engine).Up(r.t.Context(), r.prepare(2, "exit, '3'", extraService)); err == nil {
 		r.t.Fatal("a broken worker was deployed")
 	}
 	r.expect(1)
-	r.expectNewest(2, app.DeployFailed)
+	r.expectNewest(2, app.ReleaseFailed)
 }
 
 func releaseFailsAfterItsCommand(r *releasing) {
 	r.engine.NoWait = true
 	must(execute.New(&r.engine).Run(r.t.Context(), r.prepare(2, "serve", "")))(r.t)
-	r.expectNewest(2, app.DeploySucceeded)
+	r.expectNewest(2, app.ReleaseSucceeded)
 
 	must(execute.New(&r.engine).Run(r.t.Context(), r.prepare(3, "exit, '3'", "")))(r.t)
-	r.expectNewest(3, app.DeployFailed)
+	r.expectNewest(3, app.ReleaseFailed)
 	r.expect(2)
 	r.Wait("there is an alert", func() bool {
 		return slices.ContainsFunc(must(r.Alerts(r.t.Context()))(r.t), func(a app.Alert) bool { return a.Rule == app.AlertDeploy })
@@ -194,7 +194,7 @@ func releaseLosesItsClient(r *releasing) {
 	r.Brain.Start()
 	must(0, r.change(ctx, "web.shop", func(a *app.App) { a.Instances = 2 }))(r.t)
 
-	r.expectNewest(2, app.DeployInterrupted)
+	r.expectNewest(2, app.ReleaseInterrupted)
 	r.expect(1)
 	r.expectDomain()
 	if err := r.change(ctx, "worker.shop", addDomain); !errors.Is(err, app.ErrConflict) {
@@ -221,7 +221,7 @@ func releaseRestoresATag(r *releasing) {
 	tag(app.WithReleaseKey(r.t.Context(), "key"), must(pushFor(r.Cluster, "cluster/shop/built", amd64, arm64))(r.t))
 
 	r.beginHalf()
-	r.expectNewest(2, app.DeployInterrupted)
+	r.expectNewest(2, app.ReleaseInterrupted)
 	if got := must(r.ImageTags(r.t.Context(), "shop", "shop-web"))(r.t); got[0].Digest != first {
 		r.t.Errorf("got the tag %v, want %s", got, first)
 	}
@@ -239,7 +239,7 @@ func releaseRestoresAClusterTag(r *releasing) {
 	must(0, r.TagImage(ctx, api.TagRequest{TagName: api.TagName{Project: "shop", Name: image}, Image: image + "@" + built}))(r.t)
 
 	r.beginHalf()
-	r.expectNewest(2, app.DeployInterrupted)
+	r.expectNewest(2, app.ReleaseInterrupted)
 	if got := must(r.ImageTags(r.t.Context(), "shop", image, image+":other"))(r.t); got[0].Digest != first || got[1].Digest != other {
 		r.t.Errorf("got the tags %v, want %s and %s", got, first, other)
 	}
@@ -261,7 +261,7 @@ func releaseIsPurged(r *releasing) {
 	r.Brain.Start()
 
 	variables := must(r.Variables(ctx))(r.t)
-	if releases := must(r.Deploys(ctx))(r.t); len(releases) > 0 || len(variables) != 1 || variables[0].Project != "blog" {
+	if releases := must(r.Releases(ctx))(r.t); len(releases) > 0 || len(variables) != 1 || variables[0].Project != "blog" {
 		r.t.Errorf("got %v and %v, want only the other project's variable", releases, variables)
 	}
 }
@@ -284,7 +284,7 @@ func releaseRollsBack(r *releasing) {
 	}
 
 	r.up(3, "")
-	r.expectNewest(8, app.DeploySucceeded)
+	r.expectNewest(8, app.ReleaseSucceeded)
 }
 
 func releaseRollsBackWithRights(r *releasing) {
@@ -341,7 +341,7 @@ func TestRollbackHoldsUntilItsSourceChanges(t *testing.T) {
 	expect(versions(2, 3), false, "13")
 	expect(versions(4, 3), false, "43")
 
-	expectDeploy(t, c.Client, must(c.RollBackProject(ctx, app.ProjectRollback{Project: "shop", Release: 1}))(t), app.DeploySucceeded, "")
+	expectDeploy(t, c.Client, must(c.RollBackProject(ctx, app.ProjectRollback{Project: "shop", Release: 1}))(t), app.ReleaseSucceeded, "")
 	expect(repo.Commit("README", "two"), false, "11")
 	last := repo.Commit("README", "three")
 	expect(last, false, "11")

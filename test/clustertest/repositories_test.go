@@ -135,7 +135,7 @@ func TestRepositoryIsFollowed(t *testing.T) {
 	listed.Variables["WORD"] = "other"
 	must(c.PutRepository(ctx, listed.Repository))(t)
 	expectShop(t, c, third, "3", "other")
-	if n := len(must(c.Deploys(ctx))(t)); n != 4 {
+	if n := len(must(c.Releases(ctx))(t)); n != 4 {
 		t.Errorf("got %d deploys, want one for each commit, and one for the variable", n)
 	}
 	must(0, c.RemoveRepository(ctx, "shop"))(t)
@@ -252,8 +252,8 @@ func TestRepositoryDeployOutlastsTheLeader(t *testing.T) {
 	close(migrated)
 	expectShop(t, c, commit, "1", "none")
 
-	all := must(c.Deploys(ctx))(t)
-	if !slices.ContainsFunc(all, func(d app.Deploy) bool { return d.State == app.DeployInterrupted }) {
+	all := must(c.Releases(ctx))(t)
+	if !slices.ContainsFunc(all, func(d app.Release) bool { return d.State == app.ReleaseInterrupted }) {
 		t.Errorf("no deploy was interrupted: %+v", all)
 	}
 }

@@ -33,11 +33,11 @@ func TestResetOnTheBrain(t *testing.T) {
 
 	request := app.DeployRequest{Project: "shop", Files: map[string]string{"lattice.yaml": file}, Reset: true}
 	for range 2 {
-		expectDeploy(t, c.Client, must(c.StartDeploy(ctx, request))(t), app.DeploySucceeded, "")
+		expectDeploy(t, c.Client, must(c.StartDeploy(ctx, request))(t), app.ReleaseSucceeded, "")
 		expectReset(true)
 	}
 	request.Files = map[string]string{"Dockerfile": "FROM scratch"}
-	expectDeploy(t, c.Client, must(c.StartDeploy(ctx, request))(t), app.DeployFailed, "nothing is reset") // these cells can't build
+	expectDeploy(t, c.Client, must(c.StartDeploy(ctx, request))(t), app.ReleaseFailed, "nothing is reset") // these cells can't build
 
 	p := newPusher(t, c, c.Client)
 	host, _, _ := net.SplitHostPort(c.Brain.HTTP)

@@ -70,14 +70,14 @@ func TestUploadedDeploys(t *testing.T) {
 		}
 	}
 
-	expectDeploy(t, editor.Client, must(editor.UploadDeploy(ctx, shop, files(web+", "+worker)))(t), app.DeploySucceeded, "")
+	expectDeploy(t, editor.Client, must(editor.UploadDeploy(ctx, shop, files(web+", "+worker)))(t), app.ReleaseSucceeded, "")
 	expectApps("after the first deploy", "web.shop worker.shop")
 
 	if d, err := editor.UploadDeploy(ctx, shop, halfOf(files(web), io.ErrUnexpectedEOF)); err == nil {
-		expectDeploy(t, editor.Client, d, app.DeployFailed, "")
+		expectDeploy(t, editor.Client, d, app.ReleaseFailed, "")
 	}
 	withHostPath := files("web: {image: cluster/shop/web, volumes: ['/etc:/host']}")
-	expectDeploy(t, editor.Client, must(editor.UploadDeploy(ctx, shop, withHostPath))(t), app.DeployFailed, "/etc")
+	expectDeploy(t, editor.Client, must(editor.UploadDeploy(ctx, shop, withHostPath))(t), app.ReleaseFailed, "/etc")
 	expectApps("after a broken upload and a refused one", "web.shop worker.shop")
 
 	for _, name := range []string{"zebra", "zebra/web", "web.zebra"} {
@@ -86,7 +86,7 @@ func TestUploadedDeploys(t *testing.T) {
 		}
 	}
 
-	expectDeploy(t, editor.Client, must(editor.UploadDeploy(ctx, shop, files(web)))(t), app.DeploySucceeded, "")
+	expectDeploy(t, editor.Client, must(editor.UploadDeploy(ctx, shop, files(web)))(t), app.ReleaseSucceeded, "")
 	expectApps("after a service was left out", "web.shop")
 }
 

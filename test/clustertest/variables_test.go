@@ -45,9 +45,9 @@ func TestVariablesMakeReleases(t *testing.T) {
 	set := func(who *client.Client, name, value, failure string) {
 		t.Helper()
 		for _, d := range must(who.ChangeVariables(ctx, "shop", app.VariablesChange{Set: map[string]string{name: value}}))(t) {
-			state := app.DeploySucceeded
+			state := app.ReleaseSucceeded
 			if failure != "" {
-				state = app.DeployFailed
+				state = app.ReleaseFailed
 			}
 			expectDeploy(t, who, d, state, failure)
 		}
@@ -86,14 +86,14 @@ secrets: {key: {file: key}}`})
 	if now := c.Status("db.shop").App; now.Revision != db.Revision {
 		t.Errorf("db has changed to %+v", now)
 	}
-	if text := fmt.Sprint(must(c.Variables(ctx))(t), must(c.Deploys(ctx))(t)); strings.Contains(text, "hush") {
+	if text := fmt.Sprint(must(c.Variables(ctx))(t), must(c.Releases(ctx))(t)); strings.Contains(text, "hush") {
 		t.Errorf("a list has a value: %s", text)
 	}
 
 	c.Brain.Stop()
 	c.Brain.Start()
 	releases := must(c.ChangeVariables(ctx, "shop", app.VariablesChange{Unset: []string{"PASSWORD"}}))(t)
-	expectDeploy(t, c.Client, releases[0], app.DeploySucceeded, "")
+	expectDeploy(t, c.Client, releases[0], app.ReleaseSucceeded, "")
 	expectEnv("map[EARLY:2]")
 
 	// An editor's source doesn't get the rights of an admin who sets a variable.
@@ -109,7 +109,7 @@ func TestEditorsVariablesInAnAdminsDeploy(t *testing.T) {
 	must(0, c.PushImage("cluster/shop/web", c.Ready.Token))(t)
 	editor := addUser(t, c, "editor", "shop").Client
 
-	deployAfter := func(who *client.Client, change app.VariablesChange, state app.DeployState, want string) {
+	deployAfter := func(who *client.Client, change app.VariablesChange, state app.ReleaseState, want string) {
 		t.Helper()
 		must(who.ChangeVariables(t.Context(), "shop", change))(t)
 		d := beginDeploy(t, c.Client, "compose.yaml", "services: {web: {image: IMAGE, volumes: ['./${DIR}:/site:ro']}}")
@@ -118,8 +118,8 @@ func TestEditorsVariablesInAnAdminsDeploy(t *testing.T) {
 	set := app.VariablesChange{Set: map[string]string{"COMPOSE_PROFILES": "debug", "DIR": "public"}}
 	unset := app.VariablesChange{Unset: []string{"DIR"}}
 
-	deployAfter(editor, set, app.DeployFailed, "has set the project's variable COMPOSE_PROFILES")
+	deployAfter(editor, set, app.ReleaseFailed, "has set the project's variable COMPOSE_PROFILES")
 	must(c.ChangeVariables(t.Context(), "shop", set))(t)
-	deployAfter(editor, unset, app.DeployFailed, "has removed the project's variable DIR")
-	deployAfter(c.Client, unset, app.DeploySucceeded, "")
+	deployAfter(editor, unset, app.ReleaseFailed, "has removed the project's variable DIR")
+	deployAfter(c.Client, unset, app.ReleaseSucceeded, "")
 }

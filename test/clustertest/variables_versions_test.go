@@ -58,7 +58,7 @@ func TestVariablesChangeNothingElse(t *testing.T) {
 		})
 		return execute.New(&e).Up(ctx, must(prepare.Files(ctx, &e, must(source.Load(ctx, src))(t), plan.Options{Services: services}))(t))
 	}
-	set := func(name, value string, want app.DeployState, text string) {
+	set := func(name, value string, want app.ReleaseState, text string) {
 		t.Helper()
 		releases := must(c.ChangeVariables(ctx, "shop", app.VariablesChange{Set: map[string]string{name: value}}))(t)
 		expectDeploy(t, c.Client, releases[0], want, text)
@@ -67,9 +67,9 @@ func TestVariablesChangeNothingElse(t *testing.T) {
 	must(0, up("JOB", "1"))(t)
 	must(0, up("JOB", "2"))(t)
 	must(c.SetStopped(ctx, "idle.shop", true))(t)
-	expectDeploy(t, c.Client, must(c.RollBackProject(ctx, app.ProjectRollback{Project: "shop"}))(t), app.DeploySucceeded, "seed.shop stays")
-	set("A", "1", app.DeploySucceeded, "")
-	set("B", "1", app.DeploySucceeded, "migrate.shop stays as it is")
+	expectDeploy(t, c.Client, must(c.RollBackProject(ctx, app.ProjectRollback{Project: "shop"}))(t), app.ReleaseSucceeded, "seed.shop stays")
+	set("A", "1", app.ReleaseSucceeded, "")
+	set("B", "1", app.ReleaseSucceeded, "migrate.shop stays as it is")
 	if isStopped := c.Status("idle.shop").App.Stopped; runs.Load() != 4 || !isStopped {
 		t.Errorf("the two jobs of two versions have run %d times, and idle is stopped: %t", runs.Load(), isStopped)
 	}
@@ -78,34 +78,34 @@ func TestVariablesChangeNothingElse(t *testing.T) {
 	if up("JOB", "fails", "web") == nil {
 		t.Fatal("the migration hasn't failed")
 	}
-	set("A", "2", app.DeploySucceeded, "migrate.shop stays as it is")
+	set("A", "2", app.ReleaseSucceeded, "migrate.shop stays as it is")
 	if db := c.Status("db.shop").App; db.Revision != 1 {
 		t.Errorf("the database was upgraded to %s", db.Image)
 	}
 
-	set("DB", "1", app.DeploySucceeded, "")
-	set("DB", "2", app.DeploySucceeded, "db.shop updated")
+	set("DB", "1", app.ReleaseSucceeded, "")
+	set("DB", "2", app.ReleaseSucceeded, "db.shop updated")
 
 	edited := strings.Replace(versionedFile, `"B=${B:-}"`, `"B=${B:-}", EDIT=1`, 1)
 	must(0, os.WriteFile(filepath.Join(dir, "compose.yaml"), []byte(edited), 0o600))(t)
 	must(0, up("JOB", "1", "migrate"))(t)
-	set("B", "2", app.DeploySucceeded, "web.shop stays as it is")
+	set("B", "2", app.ReleaseSucceeded, "web.shop stays as it is")
 	must(0, up("JOB", "1", "web"))(t)
 	must(c.Rollback(ctx, "web.shop", 0))(t)
-	set("B", "3", app.DeploySucceeded, "web.shop stays as it is")
+	set("B", "3", app.ReleaseSucceeded, "web.shop stays as it is")
 	must(c.Restart(ctx, "web.shop", -1))(t) // a newer revision than that of the edit
-	set("B", "4", app.DeploySucceeded, "web.shop stays as it is")
+	set("B", "4", app.ReleaseSucceeded, "web.shop stays as it is")
 	if env := c.Status("web.shop").App.Env; env["EDIT"] != "" {
 		t.Errorf("the edit is back: %v", env)
 	}
-	set("A", "4", app.DeploySucceeded, "Updating idle.shop")
+	set("A", "4", app.ReleaseSucceeded, "Updating idle.shop")
 	must(c.Rollback(ctx, "idle.shop", 0))(t) // this undoes no edit
-	set("A", "5", app.DeploySucceeded, "Updating idle.shop")
+	set("A", "5", app.ReleaseSucceeded, "Updating idle.shop")
 
 	request := app.ReleaseRequest{Project: "shop", Trigger: app.TriggerUp, Key: "key", Changed: []string{"db.shop"}}
 	local := must(c.BeginRelease(ctx, request))(t)
 	queued := must(c.ChangeVariables(ctx, "shop", app.VariablesChange{Set: map[string]string{"A": "3"}}))(t)[0]
 	c.Wait("it waits for the local command", func() bool { return must(c.Operation(ctx, queued.ID))(t).WaitsFor == local.ID })
 	must(0, c.CancelOperation(ctx, local.ID))(t)
-	expectDeploy(t, c.Client, queued, app.DeploySucceeded, "Updating idle.shop")
+	expectDeploy(t, c.Client, queued, app.ReleaseSucceeded, "Updating idle.shop")
 }

@@ -206,7 +206,7 @@ func (b *browser) editWikiDuringRollback(brain *host) {
 	b.click("Apply")
 	b.awaitRelease(3)
 	brain.expectWikiContents(1, 1)
-	outdated := query[[]app.Deploy](brain, "/deploys?project=wiki")[0]
+	outdated := query[[]app.Release](brain, "/deploys?project=wiki")[0]
 
 	b.click("Releases")
 	b.click("Edit the file")

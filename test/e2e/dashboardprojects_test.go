@@ -99,7 +99,7 @@ func (b *browser) review(name string) {
 
 // deployPage returns the address of a project's newest deploy.
 func deployPage(brain *host, project string) string {
-	return "/projects/" + project + "/deploys/" + query[[]app.Deploy](brain, "/deploys?project="+project)[0].ID
+	return "/projects/" + project + "/deploys/" + query[[]app.Release](brain, "/deploys?project="+project)[0].ID
 }
 
 // The services repeat their lines, because the log page only shows the newest ones.

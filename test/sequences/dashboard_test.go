@@ -31,8 +31,8 @@ func (r *run) click(job string, requests func(context.Context) error) error {
 
 // awaitDeploy returns an error unless a deploy succeeds.
 func (r *run) awaitDeploy(ctx context.Context, id string) error {
-	d, err := r.api.FollowDeploy(ctx, id, r.addOutput)
-	if err == nil && d.State != app.DeploySucceeded {
+	d, err := r.api.FollowRelease(ctx, id, r.addOutput)
+	if err == nil && d.State != app.ReleaseSucceeded {
 		return fmt.Errorf("%s: %s", d.State, d.Error)
 	}
 	return err
@@ -43,10 +43,10 @@ var scaleInFile = regexp.MustCompile(`(scale|instances): \d+`)
 // editFile changes a variable in the file of the newest release, however that was deployed. Like all later versions, the file
 // also gets the current number of instances.
 func (r *run) editFile(string) error {
-	all, err := r.api.Deploys(r.ctx)
+	all, err := r.api.Releases(r.ctx)
 	must(r.t, err)
-	newest := slices.IndexFunc(all, func(d app.Deploy) bool {
-		return d.Project == r.source.project && d.State == app.DeploySucceeded && !d.ByHand
+	newest := slices.IndexFunc(all, func(d app.Release) bool {
+		return d.Project == r.source.project && d.State == app.ReleaseSucceeded && !d.ByHand
 	})
 	if newest < 0 {
 		return fmt.Errorf("%w: there is no release to edit", errRefused)

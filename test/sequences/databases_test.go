@@ -77,5 +77,5 @@ func (r *run) checkDatabase() error {
 }
 
 func withoutDatabases(apps []app.Status) []app.Status {
-	return slices.DeleteFunc(apps, func(s app.Status) bool { return s.App.IsService() })
+	return slices.DeleteFunc(apps, func(s app.Status) bool { return s.App.IsDatabase() })
 }

@@ -72,10 +72,10 @@ func (r *run) setProjectVariable(string) error {
 
 // recordRelease notes that the project's newest release was made from r.source.
 func (r *run) recordRelease() {
-	all, err := r.api.Deploys(r.ctx)
+	all, err := r.api.Releases(r.ctx)
 	must(r.t, err)
-	i := slices.IndexFunc(all, func(d app.Deploy) bool { return d.Project == r.source.project && !d.ByHand })
-	if i >= 0 && all[i].State == app.DeploySucceeded {
+	i := slices.IndexFunc(all, func(d app.Release) bool { return d.Project == r.source.project && !d.ByHand })
+	if i >= 0 && all[i].State == app.ReleaseSucceeded {
 		r.releases[all[i].Number] = r.source
 	}
 }

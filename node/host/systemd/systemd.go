@@ -22,7 +22,7 @@ const envNotify = "NOTIFY_SOCKET" // set by systemd
 // Ready notifies systemd that the service is ready.
 func Ready() error { return notify("READY=1", nil) }
 
-// IsService reports whether this process is an installed service, which systemd restarts, and whose sockets it stores.
+// IsDatabase reports whether this process is an installed service, which systemd restarts, and whose sockets it stores.
 func IsService() bool { return os.Getenv(envNotify) != "" && !IsTransient() }
 
 // notify sends a state, and optionally file descriptors, to systemd.

@@ -22,7 +22,7 @@ import (
 // This file deploys the stored source of a release again, with other variables.
 
 // ChangeVariables implements server.Variables.
-func (r *Runner) ChangeVariables(who app.Principal, project string, change app.VariablesChange) ([]app.Deploy, error) {
+func (r *Runner) ChangeVariables(who app.Principal, project string, change app.VariablesChange) ([]app.Release, error) {
 	if err := r.checkChange(who, project, change); err != nil {
 		return nil, err
 	}
@@ -32,9 +32,9 @@ func (r *Runner) ChangeVariables(who app.Principal, project string, change app.V
 		return nil, err
 	}
 
-	started := []app.Deploy{}
+	started := []app.Release{}
 	for _, release := range affectedBy(change, current) {
-		d, _, err := r.start(variablesRequest(who, release.Deploy, change))
+		d, _, err := r.start(variablesRequest(who, release.Release, change))
 		if err != nil {
 			return nil, err
 		}
@@ -48,7 +48,7 @@ func (r *Runner) ChangeVariables(who app.Principal, project string, change app.V
 }
 
 // variablesRequest asks to deploy the source of a release again.
-func variablesRequest(who app.Principal, release app.Deploy, change app.VariablesChange) Request {
+func variablesRequest(who app.Principal, release app.Release, change app.VariablesChange) Request {
 	return Request{
 		Project:   release.Project,
 		Name:      release.Name,
@@ -102,7 +102,7 @@ func (r Release) uses(change app.VariablesChange) bool {
 
 // sourceFor returns the source that d deploys again, or nil if d has its own. It is called in the turn of d, so that a
 // commit which was queued earlier isn't undone.
-func (r *Runner) sourceFor(d app.Deploy) (*app.ReleaseSource, error) {
+func (r *Runner) sourceFor(d app.Release) (*app.ReleaseSource, error) {
 	if d.Trigger != app.TriggerVariables {
 		return nil, nil
 	}
@@ -130,8 +130,8 @@ func (r *Runner) localRelease(project, set string) string {
 }
 
 // callerFor is caller for a deploy that may have a stored source.
-func (r *Runner) callerFor(d app.Deploy, again *app.ReleaseSource) (app.Principal, error) {
-	if again == nil {
+func (r *Runner) callerFor(d app.Release, stored *app.ReleaseSource) (app.Principal, error) {
+	if stored == nil {
 		return r.caller(d)
 	}
 
@@ -139,20 +139,20 @@ func (r *Runner) callerFor(d app.Deploy, again *app.ReleaseSource) (app.Principa
 	if err != nil {
 		return who, err
 	}
-	author, _ := r.user(again.Author.User, again.Author.UserID) // the source outlasts its author
-	return who.ForStoredSource(d, again.Author, author)
+	author, _ := r.user(stored.Author.User, stored.Author.UserID) // the source outlasts its author
+	return who.ForStoredSource(d, stored.Author, author)
 }
 
 // variablesFor returns the variables of a deploy, with the change that it brings.
-func (r *Runner) variablesFor(d app.Deploy, req Request) (app.ProjectVariables, error) {
+func (r *Runner) variablesFor(d app.Release, req Request) (app.ProjectVariables, error) {
 	user, userErr := r.user(d.User, d.UserID)
 	vars, err := r.Variables(d.Project)
 	_, refusal := r.CheckVariables(user, d.Project, req.Variables)
 
 	author, repository := user, d.Repository
-	if req.again != nil {
-		author, _ = r.user(req.again.Author.User, req.again.Author.UserID) // no rights if that user has left
-		repository = req.again.Author.Repository
+	if req.storedSource != nil {
+		author, _ = r.user(req.storedSource.Author.User, req.storedSource.Author.UserID) // no rights if that user has left
+		repository = req.storedSource.Author.Repository
 	}
 
 	vars = vars.With(req.Variables, user.Owner(), time.Now()).UsableBy(author, repository)
@@ -162,13 +162,13 @@ func (r *Runner) variablesFor(d app.Deploy, req Request) (app.ProjectVariables, 
 	return r.withProvided(d.Project, vars), cmp.Or(userErr, err, refusal)
 }
 
-// prepareAgain is prepare for a stored source.
-func (c *child) prepareAgain(ctx context.Context) (*plan.Deployment, error) {
-	if c.Again.App != "" {
-		return prepare.StoredApp(ctx, &c.Env, *c.Again, c.environment(c.Again.Author.Commit))
+// prepareStored is prepare for a stored source.
+func (c *child) prepareStored(ctx context.Context) (*plan.Deployment, error) {
+	if c.StoredSource.App != "" {
+		return prepare.StoredApp(ctx, &c.Env, *c.StoredSource, c.environment(c.StoredSource.Author.Commit))
 	}
 
-	if err := restoreFiles(*c.Again); err != nil {
+	if err := restoreFiles(*c.StoredSource); err != nil {
 		return nil, fmt.Errorf("restore the files of the release: %w", err)
 	}
 	apps, err := c.Brain.Apps(ctx)
@@ -176,7 +176,7 @@ func (c *child) prepareAgain(ctx context.Context) (*plan.Deployment, error) {
 		return nil, fmt.Errorf("list the apps: %w", err)
 	}
 
-	files, err := source.LoadStored(ctx, c.Deploy.Project, *c.Again, c.Variables, apps)
+	files, err := source.LoadStored(ctx, c.Deploy.Project, *c.StoredSource, c.Variables, apps)
 	for _, w := range files.Warnings {
 		c.Progress.Warn("%s", w)
 	}
@@ -214,7 +214,7 @@ func (c *child) variablesAdvice(err error) string {
 	f, ok := errors.AsType[*apply.Failure](err)
 	hasNotStarted := ok && f.Kind == apply.Failed && (c.Deploy.Commit != "" || c.Deploy.Trigger == app.TriggerPush)
 	lacksValue := errors.Is(err, compose.ErrEnvFile) || strings.Contains(err.Error(), "required variable") // in compose-go's words
-	if c.Again != nil || c.Preview || !(hasNotStarted || lacksValue) {
+	if c.StoredSource != nil || c.Preview || !(hasNotStarted || lacksValue) {
 		return ""
 	}
 	return fmt.Sprintf("\nIf it needs a variable, run 'ltc env set --project %s NAME=VALUE', and deploy again.", c.Deploy.Project)

@@ -16,8 +16,8 @@ import (
 	"lattice/operations"
 )
 
-// A live is a release that hasn't ended.
-type live struct {
+// A runningRelease is a release that hasn't ended.
+type runningRelease struct {
 	output
 	op      *operations.Op
 	project string
@@ -29,8 +29,8 @@ type live struct {
 
 	turn func() // gives up the claim and the slot that the release has, if any; only for its goroutine
 
-	variables app.VariablesChange // see Request; only for its goroutine
-	again     *app.ReleaseSource  // likewise
+	variables    app.VariablesChange // see Request; only for its goroutine
+	storedSource *app.ReleaseSource  // likewise
 
 	changing     sync.WaitGroup           // the changes that are under way
 	subjects     ratelimit.Slots[subject] // held during a change
@@ -47,33 +47,33 @@ type live struct {
 	execution *execution // that makes the changes of a local release; nil: its client does
 }
 
-func (l *live) endTurn() {
+func (l *runningRelease) endTurn() {
 	if l.turn != nil {
 		l.turn()
 		l.turn = nil
 	}
 }
 
-func (l *live) record() record {
+func (l *runningRelease) record() record {
 	l.recordMu.Lock()
 	defer l.recordMu.Unlock()
 	return l.rec
 }
 
-func (l *live) edit(change func(*record)) {
+func (l *runningRelease) edit(change func(*record)) {
 	l.recordMu.Lock()
 	defer l.recordMu.Unlock()
 	change(&l.rec)
 }
 
-func (l *live) setSource(source *app.ReleaseSource) {
+func (l *runningRelease) setSource(source *app.ReleaseSource) {
 	l.recordMu.Lock()
 	defer l.recordMu.Unlock()
 	l.source = source
 }
 
 // enter reports whether the release may still make a change. If so, the caller must call l.changing.Done.
-func (l *live) enter() bool {
+func (l *runningRelease) enter() bool {
 	l.recordMu.Lock()
 	defer l.recordMu.Unlock()
 	if !l.sealed {
@@ -83,7 +83,7 @@ func (l *live) enter() bool {
 }
 
 // seal refuses further changes, waits for those that are under way, and returns the journal.
-func (l *live) seal() journal {
+func (l *runningRelease) seal() journal {
 	l.recordMu.Lock()
 	l.sealed = true
 	l.recordMu.Unlock()
@@ -93,21 +93,21 @@ func (l *live) seal() journal {
 }
 
 // content returns the source and the journal so far.
-func (l *live) content() content {
+func (l *runningRelease) content() content {
 	l.recordMu.Lock()
 	defer l.recordMu.Unlock()
 	return content{source: l.source, journal: slices.Clone(l.journal)}
 }
 
 // launch numbers and stores a new release, and calls run in the background. If that fails, it ends the release's operation.
-func (r *Runner) launch(l *live, run func(context.Context, *live)) error {
+func (r *Runner) launch(l *runningRelease, run func(context.Context, *runningRelease)) error {
 	user := l.rec.User
 	release, ok := r.open.TryAcquire(app.UserOf(user))
 	if !ok {
 		return l.op.End(api.Errorf(api.ErrTooManyRequests, "%s has %d releases that haven't ended: wait for them", user, maxOpenPerUser))
 	}
 
-	err := r.goLive(l, r.saveLive, func(ctx context.Context, l *live) {
+	err := r.goLive(l, r.saveLive, func(ctx context.Context, l *runningRelease) {
 		defer release()
 		run(ctx, l)
 	})
@@ -118,7 +118,7 @@ func (r *Runner) launch(l *live, run func(context.Context, *live)) error {
 }
 
 // reopen is launch for a stored release.
-func (r *Runner) reopen(l *live, run func(context.Context, *live)) error {
+func (r *Runner) reopen(l *runningRelease, run func(context.Context, *runningRelease)) error {
 	c, err := r.contentOf(l.rec.ID)
 	if err != nil {
 		return l.op.End(err)
@@ -130,11 +130,11 @@ func (r *Runner) reopen(l *live, run func(context.Context, *live)) error {
 	l.source = c.source
 	l.journal = c.journal
 	l.load(r.storedOutput(l.rec.ID))
-	return r.goLive(l, func(*live) error { return nil }, run)
+	return r.goLive(l, func(*runningRelease) error { return nil }, run)
 }
 
 // goLive makes l known, and calls run in the background unless prepare fails.
-func (r *Runner) goLive(l *live, prepare func(*live) error, run func(context.Context, *live)) (err error) {
+func (r *Runner) goLive(l *runningRelease, prepare func(*runningRelease) error, run func(context.Context, *runningRelease)) (err error) {
 	id := l.rec.ID
 	ctx, cancel := context.WithCancelCause(r.term)
 	l.project = l.rec.Project
@@ -194,7 +194,7 @@ func (r *Runner) resume(rec record) error {
 	l.turn = l.op.Resume()
 
 	r.resuming.Add(1)
-	err = r.reopen(l, func(ctx context.Context, l *live) {
+	err = r.reopen(l, func(ctx context.Context, l *runningRelease) {
 		resumed := sync.OnceFunc(r.resuming.Done)
 		defer resumed()
 		select {
@@ -239,7 +239,7 @@ func (r *Runner) resume(rec record) error {
 }
 
 // conclude ends a release, after undoing it unless err is nil. If the term is over, the next term does that.
-func (r *Runner) conclude(l *live, err error) {
+func (r *Runner) conclude(l *runningRelease, err error) {
 	if err != nil {
 		r.fail(l, err)
 		return
@@ -252,7 +252,7 @@ func (r *Runner) conclude(l *live, err error) {
 }
 
 // fail undoes a release, and ends it with err.
-func (r *Runner) fail(l *live, err error) {
+func (r *Runner) fail(l *runningRelease, err error) {
 	if r.term.Err() == nil && len(l.seal())+len(l.record().Converting) > 0 {
 		l.edit(func(rec *record) { rec.Failure = excerpt(err.Error(), maxErrorBytes) })
 		if err := r.saveLive(l); err != nil && r.term.Err() == nil {
@@ -265,8 +265,8 @@ func (r *Runner) fail(l *live, err error) {
 	}
 
 	if r.term.Err() != nil {
-		d := l.record().Deploy
-		d.State = app.DeployInterrupted
+		d := l.record().Release
+		d.State = app.ReleaseInterrupted
 		d.Error = errInterrupted.Error()
 		d.Temporary = true
 		l.end(d)
@@ -276,10 +276,10 @@ func (r *Runner) fail(l *live, err error) {
 }
 
 // finish records the end of a release, which has succeeded if err is nil.
-func (r *Runner) finish(l *live, err error) app.Deploy {
+func (r *Runner) finish(l *runningRelease, err error) app.Release {
 	l.seal()
 	rec := l.record()
-	rec.State = app.DeploySucceeded
+	rec.State = app.ReleaseSucceeded
 	rec.EndedAt = time.Now().UTC()
 	rec.Before = nil
 	rec.Planned = nil
@@ -293,18 +293,18 @@ func (r *Runner) finish(l *live, err error) app.Deploy {
 	if err == nil {
 		c = r.resolve(&rec, c)
 	} else {
-		rec.State = app.DeployFailed
+		rec.State = app.ReleaseFailed
 		rec.Error = excerpt(err.Error(), maxErrorBytes)
 		rec.Temporary = isTemporary(err) && !rec.Unattended
 		c.source = nil
-		r.restoreVariables(rec.Deploy)
+		r.restoreVariables(rec.Release)
 	}
 
 	switch {
 	case errors.Is(err, errCancelled):
-		rec.State = app.DeployCancelled
+		rec.State = app.ReleaseCancelled
 	case errors.Is(err, errInterrupted), errors.Is(err, errClientLeft):
-		rec.State = app.DeployInterrupted
+		rec.State = app.ReleaseInterrupted
 	}
 
 	rec.Bytes = c.addTo(rows, rec.ID) + len(encode(c.journal)) + len(encode(rec))
@@ -314,13 +314,13 @@ func (r *Runner) finish(l *live, err error) app.Deploy {
 
 	isCommand := rec.Trigger.IsLocal() || rec.Trigger == app.TriggerEdit
 	if !isCommand || rec.Unattended { // otherwise its user has seen it, and the apps have their own events
-		r.cfg.Emit(endEvent(rec.Deploy))
+		r.cfg.Emit(endEvent(rec.Release))
 	}
 	if l.endData != nil { // it no longer changes, since l is sealed
 		l.endData()
 	}
 	r.startWatch(rec)
 	l.endTurn() // a client that sees the release end may begin a rollback at once
-	l.end(rec.Deploy)
-	return rec.Deploy
+	l.end(rec.Release)
+	return rec.Release
 }
