@@ -133,3 +133,32 @@ func TestAwaitDetachedWaitsForAProcessInVirtualTime(t *testing.T) {
 		must(t, btrfs.AwaitDetached(image))
 	})
 }
+
+func TestLimitOfAnOverfullSubvolumeCanBeChanged(t *testing.T) {
+	image, at := newImage(t)
+	mount := at("mount")
+	must(t, btrfs.Mount(image, mount))
+	subvolume := filepath.Join(mount, "live")
+	must(t, btrfs.Create(subvolume))
+	write := func(name string) error {
+		dir, err := os.Open(mount)
+		must(t, err)
+		defer dir.Close()
+		return errors.Join(os.WriteFile(filepath.Join(subvolume, name), make([]byte, 8<<20), 0o600), unix.Syncfs(int(dir.Fd())))
+	}
+
+	must(t, btrfs.SetLimit(subvolume, 64<<20))
+	must(t, write("first"))
+	for name, makeRoom := range map[string]func() error{
+		"raised":  func() error { return btrfs.SetLimit(subvolume, 64<<20) },
+		"removed": func() error { return btrfs.ClearLimit(subvolume) },
+	} {
+		must(t, btrfs.SetLimit(subvolume, 1<<20))
+		if err := write(name); !errors.Is(err, unix.EDQUOT) {
+			t.Fatalf("a write beyond the limit: got %v", err)
+		}
+		must(t, makeRoom())
+		must(t, write(name))
+	}
+	must(t, btrfs.ClearLimit(mount))
+}

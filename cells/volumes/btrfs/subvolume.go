@@ -147,9 +147,8 @@ func Touch(subvolume string) error { return os.Chtimes(subvolume, time.Time{}, t
 // snapshot.
 func SetLimit(subvolume string, bytes int64) error {
 	const (
-		enable        = 1
-		disable       = 2
-		maxReferenced = 1
+		enable  = 1
+		disable = 2
 	)
 	if bytes == 0 {
 		return ioctl("turn off quotas for", subvolume, iocQuotaCtl, &[2]uint64{disable})
@@ -163,14 +162,34 @@ func SetLimit(subvolume string, bytes int64) error {
 		_, _ = f.WriteString("7")
 		f.Close()
 	}
-	return ioctl("limit", subvolume, iocQgroupLimit, &[6]uint64{0, maxReferenced, uint64(bytes)}) // 0: its own group
+	return limitGroup(subvolume, uint64(bytes))
+}
+
+// limitGroup sets the limit of a subvolume's quota group. It asks through the directory above, because Linux 6.18 charges the request to
+// the subvolume that gets it, and so refuses to raise the limit of a full one.
+func limitGroup(subvolume string, bytes uint64) error {
+	const (
+		maxReferenced = 1
+		topLevel      = 5 // the ID of a file system's root
+	)
+
+	info, err := Stat(subvolume)
+	if err != nil {
+		return err
+	}
+
+	asked := filepath.Dir(subvolume)
+	if info.ID == topLevel { // the directory above is in another file system
+		asked = subvolume
+	}
+	return ioctl("limit a subvolume in", asked, iocQgroupLimit, &[6]uint64{info.ID, maxReferenced, bytes})
 }
 
 // ClearLimit removes the limit of one subvolume, and leaves the accounting as it is.
 func ClearLimit(subvolume string) error {
-	const maxReferenced, none = 1, 1<<64 - 1
+	const none = 1<<64 - 1
 
-	err := ioctl("remove the limit of", subvolume, iocQgroupLimit, &[6]uint64{0, maxReferenced, none})
+	err := limitGroup(subvolume, none)
 	if errors.Is(err, unix.ENOTCONN) || errors.Is(err, unix.EINVAL) { // accounting is off
 		return nil
 	}
