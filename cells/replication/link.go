@@ -393,6 +393,7 @@ func (l *link) stream(ctx context.Context, h streamHeader) error {
 	sending, cancel := context.WithCancel(ctx)
 	defer cancel()
 
+	h.Ticket = l.r.ticket()
 	r, w := io.Pipe()
 	ended := make(chan error, 1)
 	go func() {
@@ -402,7 +403,6 @@ func (l *link) stream(ctx context.Context, h streamHeader) error {
 	}()
 	defer context.AfterFunc(ctx, func() { r.Close() })()
 
-	h.Ticket = l.r.ticket()
 	err := l.r.call(ctx, l.cell, streamPath, h, r, &struct{}{})
 	select {
 	case ours := <-ended: // before the request, so it's the cause
