@@ -22,6 +22,7 @@ func (vc *Controller) RemoveVolume(ctx context.Context, id string) error {
 		v, ok = vc.state.findSpareVolume(id)
 	}
 	user, held := vc.state.volumeUser(v), vc.state.held[id]
+	task := vc.state.taskWithVolume(v)
 	if ok && vc.state.isUnusedSpare(v) {
 		user = ""
 	}
@@ -35,6 +36,9 @@ func (vc *Controller) RemoveVolume(ctx context.Context, id string) error {
 		return fmt.Errorf("volume %q %w", id, app.ErrNotFound)
 	case held != "":
 		return app.Conflict("volume %s %s: try again when that's done", v.VolumeKey, held)
+	case user != "" && task != "" && !v.Removing:
+		return app.WithRemedies(app.Conflict("volume %s is in use by task %s", v.VolumeKey, task),
+			app.NewRemedy("ends it", "task", "remove", task))
 	case user != "" && !v.Removing:
 		return app.Conflict("volume %s is in use by %s: stop it first, or scale it down", v.VolumeKey, user)
 	}
