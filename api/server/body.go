@@ -116,7 +116,7 @@ func refuseBody(c *gin.Context, op *api.Operation) error {
 // ignored.
 func readStrict(c *gin.Context, v any) error {
 	return withBody(c, func(r io.Reader) error {
-		dec := json.NewDecoder(r)
+		dec := json.NewDecoder(&elementLimiter{Reader: r})
 		dec.DisallowUnknownFields()
 		return decode(dec, v)
 	})
@@ -154,7 +154,7 @@ func decode(dec *json.Decoder, v any) error {
 
 func isTransportError(err error) bool {
 	var big *http.MaxBytesError
-	return errors.As(err, &big) || errors.Is(err, os.ErrDeadlineExceeded)
+	return errors.As(err, &big) || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, errTooManyElements)
 }
 
 // decodeError turns an error of encoding/json into a message for users.
