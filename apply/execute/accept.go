@@ -20,7 +20,6 @@ import (
 const (
 	maxSteps        = 2000
 	maxDependencies = 5000
-	maxObjects      = 100_000 // in its JSON, where two bytes can stand for a large struct
 )
 
 // A sentJob is a Job with the settings of its command.
@@ -50,12 +49,9 @@ type AcceptedJob struct {
 	last outcome      // likewise
 }
 
-// Accept decodes and checks a plan. The error is an ErrInvalid, also if the plan is from a version with other fields.
+// Accept decodes and checks a plan. The error is an ErrInvalid, also if the plan is from a version with other fields. The caller has
+// limited the size of its lists.
 func Accept(p app.ReleasePlan) (*AcceptedJob, error) {
-	if bytes.Count(p.Plan, []byte("{")) > maxObjects {
-		return nil, api.Errorf(api.ErrTooLarge, "the plan has over %d objects: deploy its apps in several sets", maxObjects)
-	}
-
 	j := &AcceptedJob{key: p.Key}
 	decoder := json.NewDecoder(bytes.NewReader(p.Plan))
 	decoder.DisallowUnknownFields()
@@ -111,9 +107,9 @@ func (j *AcceptedJob) Projects() (projects []string) {
 	return apply.SortedSet(projects)
 }
 
-// CarryOut makes the changes through log.Brain, and returns the report for their releases. It passes its progress to log.Progress and
-// to send, never concurrently. ctx ends for Ctrl-C, and cancelled when the releases have been cancelled.
-func (j *AcceptedJob) CarryOut(ctx, cancelled context.Context, log *apply.Env, send func(any)) app.ReleaseReport {
+// CarryOut makes the changes through log.Brain. It passes its progress to log.Progress and to send, never concurrently. ctx ends for
+// Ctrl-C, and cancelled when the releases have been cancelled.
+func (j *AcceptedJob) CarryOut(ctx, cancelled context.Context, log *apply.Env, send func(any)) app.ReleaseProgress {
 	logged := newPlayer(ctx, New(log))
 	defer logged.close()
 
@@ -126,9 +122,17 @@ func (j *AcceptedJob) CarryOut(ctx, cancelled context.Context, log *apply.Env, s
 	}}
 
 	sent := j.sent
-	e := &apply.Env{Brain: log.Brain, Progress: events, Timeout: sent.Timeout, NoWait: sent.NoWait, Program: sent.Program, Brief: sent.Brief}
+	e := &apply.Env{
+		Brain:      log.Brain,
+		Progress:   events,
+		Timeout:    sent.Timeout,
+		NoWait:     sent.NoWait,
+		Program:    sent.Program,
+		Brief:      sent.Brief,
+		Unattended: true, // nothing goes on after Ctrl-C
+	}
 	j.c = newConvergence(New(e), sent.Job)
-	j.c.release = &release{Env: e, reservation: apply.ReservationUntil(cancelled)}
+	j.c.release = &release{Env: e, steps: sent.Job.Steps, reservation: apply.ReservationUntil(cancelled)}
 	if sent.Attached {
 		j.c.onOrdered = events.ordered
 	}
@@ -140,7 +144,12 @@ func (j *AcceptedJob) CarryOut(ctx, cancelled context.Context, log *apply.Env, s
 	if crash != nil {
 		j.last = outcome{progress: app.ReportedFailed, err: crash}
 	}
-	return newReport(j.last.progress, j.last.err)
+	return j.last.progress
+}
+
+// Report returns the last report for the release of a project, after CarryOut.
+func (j *AcceptedJob) Report(project string) app.ReleaseReport {
+	return j.c.release.lastReport(project, j.last.progress, j.last.err)
 }
 
 // RestoreRestartPolicies does what a command in the foreground does at its end, for one that has left during CarryOut.
@@ -151,21 +160,15 @@ func (j *AcceptedJob) RestoreRestartPolicies(ctx context.Context) error {
 	return apply.Guard(func() error { return j.c.restoreRestartPolicies(ctx) })
 }
 
-// An Ending says what the releases have made of a job's report.
-type Ending struct {
-	Refusal  error // why a release didn't accept it
-	Complete bool  // no change is missing, so an interrupted release goes on
-	Offset   int64 // where the job's own lines end in the output of its release
-}
-
-// LastEvent returns the value that ends the progress of CarryOut.
-func (j *AcceptedJob) LastEvent(end Ending) any {
+// LastEvent returns the value that ends the progress of CarryOut. refusal is why a release hasn't accepted a success, or nil. offset is
+// where the job's own lines end in the output of its release.
+func (j *AcceptedJob) LastEvent(refusal error, offset int64) any {
 	err := j.last.err
-	if err == nil && end.Refusal != nil {
-		err = apply.Fail(apply.Failed, end.Refusal)
+	if err == nil && refusal != nil {
+		err = apply.Fail(apply.Failed, refusal)
 	}
 
-	last := sentOutcome{Ran: j.last.ran, Progress: j.last.progress, Failure: newSentError(err), Complete: end.Complete, Offset: end.Offset}
+	last := sentOutcome{Ran: j.last.ran, Progress: j.last.progress, Failure: newSentError(err), Offset: offset}
 	for _, s := range j.c.job.Steps {
 		last.Steps = append(last.Steps, stepResult{Stored: s.Stored, Failure: newSentError(s.Err)})
 	}

@@ -53,7 +53,6 @@ func TestAcceptBoundsTheWork(t *testing.T) {
 		"many instances":    {encodedPlan(t, crowded), "instances"},
 		"many dependencies": {encodedPlan(t, needy), "dependencies"},
 		"a later version":   {app.ReleasePlan{Plan: []byte(`{"Steps": [{"Later": true}]}`)}, "the brain's version"},
-		"many objects":      {app.ReleasePlan{Plan: []byte(`{"Steps": [` + strings.Repeat("{},", maxObjects) + `{}]}`)}, "objects"},
 	} {
 		_, err := Accept(c.plan)
 		isRefused := errors.Is(err, app.ErrInvalid) && strings.Contains(err.Error(), c.want)
@@ -126,9 +125,21 @@ func TestPanicsOnlyFailTheJob(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		report := j.CarryOut(t.Context(), t.Context(), &apply.Env{Progress: apply.Silent{}}, func(any) {})
-		if report.Progress != app.ReportedFailed || !strings.Contains(report.Error, "internal error") {
+		j.CarryOut(t.Context(), t.Context(), &apply.Env{Progress: apply.Silent{}}, func(any) {})
+		if report := j.Report(app.DefaultProject); report.Progress != app.ReportedFailed || !strings.Contains(report.Error, "internal error") {
 			t.Errorf("%s: got %+v", name, report)
+		}
+	}
+}
+
+func TestReportsKeepProjectsApart(t *testing.T) {
+	secret := &apply.Failure{Kind: apply.Failed, Err: errors.New("web.bank has crashed"), Details: []string{"PIN=4711"}}
+	r := release{steps: []plan.Step{{App: "web.bank", Err: secret}, {App: "web.shop"}}}
+
+	for project, mayRead := range map[string]bool{"bank": true, "shop": false} {
+		report := r.lastReport(project, app.ReportedFailed, secret)
+		if strings.Contains(report.Error, "4711") != mayRead || report.Error == "" {
+			t.Errorf("%s gets %q", project, report.Error)
 		}
 	}
 }

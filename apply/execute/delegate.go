@@ -10,8 +10,6 @@ import (
 	"lattice/api/client"
 	"lattice/app"
 	"lattice/apply"
-	"lattice/apply/await"
-	"lattice/apply/plan"
 )
 
 // This file is the command's side of a job that the leader carries out. accept.go is the leader's.
@@ -62,13 +60,13 @@ func (c *convergence) delegate(ctx context.Context) (o outcome, isDelegated bool
 		return c.conclude(ctx, *last), true
 	}
 
-	c.isLeftToLeader = true
+	if errors.Is(err, app.ErrUnavailable) && ctx.Err() == nil {
+		err = c.followRelease(ctx)
+	}
 	if ctx.Err() != nil {
+		c.isLeftToLeader = true
 		c.Progress.Info("\nThe brain finishes or undoes the release: '%s release show %s' says which.", c.ProgramName(), r.ids[0])
 		return outcome{err: ctx.Err()}, true
-	}
-	if errors.Is(err, app.ErrUnavailable) {
-		err = c.followRelease(ctx)
 	}
 	return outcome{ran: err == nil, err: err}, true
 }
@@ -89,13 +87,15 @@ func (c *convergence) conclude(ctx context.Context, last sentOutcome) outcome {
 	}
 
 	o := outcome{ran: last.Ran, progress: last.Progress, err: last.Failure.err()}
+	if o.progress == app.ReportedFailed { // otherwise the brain takes the failure for unseen, and raises an alert
+		_ = c.release.report(ctx, c.release.ids[0], app.ReleaseReport{Progress: app.ReportedFailed}, true)
+	}
+
 	for _, id := range c.release.ids {
-		switch {
-		case o.progress == app.ReportedFailed:
+		switch o.progress {
+		case app.ReportedFailed:
 			c.release.awaitUndo(ctx, id, last.Offset, o.err)
-		case o.progress == app.ReportedAbandoned && last.Complete:
-			c.Progress.Info("\nAll changes were made, so the release goes on: '%s release cancel %s' undoes it.", c.ProgramName(), id)
-		case o.progress == app.ReportedAbandoned:
+		case app.ReportedAbandoned:
 			c.Progress.Info("\nThe brain undoes the release: '%s release show %s' follows that.", c.ProgramName(), id)
 		}
 	}
@@ -108,6 +108,9 @@ func (c *convergence) followRelease(ctx context.Context) error {
 
 	for _, id := range c.release.ids {
 		ended, err := c.Brain.FollowRelease(ctx, id, func(text string) { apply.Relay(c.Progress, text) })
+		if client.IsInterrupted(ctx) {
+			_ = c.release.report(ctx, id, app.ReleaseReport{Progress: app.ReportedAbandoned}, true) // the caller says how to check
+		}
 		if err != nil {
 			return fmt.Errorf("%w\n'%s release show %s' says how the release has ended, or follows it", err, c.ProgramName(), id)
 		}
@@ -116,37 +119,14 @@ func (c *convergence) followRelease(ctx context.Context) error {
 		}
 	}
 
-	// A new leader accepts a release whose apps have all been changed. The command may have asked for more.
-	for _, s := range c.job.Steps {
-		if err := c.checkStep(ctx, s); err != nil {
-			return err
+	for _, s := range c.job.removals() { // a release succeeds even if they fail
+		now, err := c.Brain.App(ctx, s.App)
+		if apply.IgnoreNotFound(err) != nil {
+			return fmt.Errorf("check that %s was removed: %w", s.App, err)
 		}
-	}
-	return nil
-}
-
-// checkStep returns an error unless the cluster is as a step should have left it.
-func (c *convergence) checkStep(ctx context.Context, s plan.Step) error {
-	unfinished := func(what string) error {
-		return &apply.Failure{Kind: apply.Failed, Err: fmt.Errorf("%s %s", s.App, what), Hint: "run the same command again"}
-	}
-	now, err := c.Brain.App(ctx, s.App)
-	isGone := errors.Is(err, app.ErrNotFound) || (err == nil && now.App.Image == "")
-	shouldRun := !c.NoStart && !s.Want.Stopped && !(c.job.Applying && s.Have.App.Stopped)
-
-	switch {
-	case !s.IsApp() && isGone:
-		return nil
-	case err != nil:
-		return fmt.Errorf("check %s: %w", s.App, err)
-	case !s.IsApp():
-		return unfinished("wasn't removed")
-	case !shouldRun:
-		return nil
-	case now.App.Stopped:
-		return unfinished("wasn't started")
-	case c.AwaitHealth:
-		return await.Quiet{Env: c.Env, App: s.App}.Ready(ctx, false)
+		if err == nil && now.App.Image != "" {
+			return &apply.Failure{Kind: apply.Failed, Err: fmt.Errorf("%s wasn't removed", s.App), Hint: "run the same command again"}
+		}
 	}
 	return nil
 }

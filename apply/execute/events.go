@@ -82,14 +82,13 @@ type sentStep struct {
 	Named          bool
 }
 
-// A sentOutcome is an outcome with its Ending.
+// A sentOutcome is an outcome with the results of the steps.
 type sentOutcome struct {
 	Ran      bool
 	Progress app.ReleaseProgress
 	Failure  *sentError
 	Steps    []stepResult // in the order of the job's
-	Complete bool
-	Offset   int64
+	Offset   int64        // see AcceptedJob.LastEvent
 }
 
 // A stepResult has the fields that a job sets in a plan.Step.

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"lattice/app"
@@ -21,9 +22,10 @@ import (
 // the requests of a release change, and undoes that after a failure.
 type release struct {
 	*apply.Env
-	key       string   // see app.ReleaseRequest
-	ids       []string // of the releases that this client has to end
-	projects  []string // of those releases
+	key       string      // see app.ReleaseRequest
+	ids       []string    // of the releases that this client has to end
+	projects  []string    // of those releases
+	steps     []plan.Step // shared with the plan
 	stopLease context.CancelFunc
 
 	reservation *apply.Reservation // may be nil
@@ -78,7 +80,7 @@ func releaseRequests(d *plan.Deployment, trigger app.ReleaseTrigger) map[string]
 // beginRelease tells the brain what d is about to change, and rehearses that if required. Unless it fails, the caller
 // must call end.
 func (e *Executor) beginRelease(ctx context.Context, d *plan.Deployment, trigger app.ReleaseTrigger) (*release, error) {
-	r := &release{Env: e.Env, key: d.ReleaseKey, stopLease: func() {}}
+	r := &release{Env: e.Env, key: d.ReleaseKey, steps: d.Steps, stopLease: func() {}}
 	if d.Options.Preview || d.IsRehearsal || d.Options.DepsOnly { // 'compose run' isn't a deploy
 		return r, nil
 	}
@@ -166,8 +168,9 @@ func (r *release) end(ctx context.Context, progress app.ReleaseProgress, err err
 	ids := r.ids
 	r.ids = nil
 
-	report := newReport(progress, err)
-	for _, id := range ids {
+	failure := err
+	for i, id := range ids {
+		report := r.lastReport(r.projects[i], progress, failure)
 		switch refusal := r.report(ctx, id, report, err != nil); {
 		case errors.Is(refusal, app.ErrConflict) && err == nil:
 			err = apply.Fail(apply.Failed, refusal)
@@ -182,12 +185,27 @@ func (r *release) end(ctx context.Context, progress app.ReleaseProgress, err err
 	return err
 }
 
-// newReport returns the last report about steps that have ended with err.
-func newReport(progress app.ReleaseProgress, err error) app.ReleaseReport {
-	if progress == app.ReportedFailed {
-		return app.ReleaseReport{Progress: progress, Error: apply.FailureText(err)}
+// lastReport returns the report for the release of a project, whose steps have ended with err. An error can quote logs, so the editors
+// of one project don't get those of another.
+func (r *release) lastReport(project string, progress app.ReleaseProgress, err error) app.ReleaseReport {
+	report := app.ReleaseReport{Progress: progress}
+	isForeign := func(s plan.Step) bool { return app.ProjectOf(s.App) != project }
+	if progress != app.ReportedFailed {
+		return report
 	}
-	return app.ReleaseReport{Progress: progress}
+	if !slices.ContainsFunc(r.steps, isForeign) {
+		report.Error = apply.FailureText(err)
+		return report
+	}
+
+	var own []string
+	for _, s := range r.steps {
+		if s.Err != nil && !isForeign(s) {
+			own = append(own, apply.FailureText(s.Err))
+		}
+	}
+	report.Error = cmp.Or(strings.Join(own, "\n"), "it belongs to a deploy of several projects, whose command has shown why that has failed")
+	return report
 }
 
 // report sends the last report, even if ctx has ended. Unless the command has failed anyway, it outlasts a failover.

@@ -39,7 +39,12 @@ func (e *Executor) Run(ctx context.Context, d *plan.Deployment) (ran bool, err e
 
 // applySteps is the job of Run.
 func (c *convergence) applySteps(ctx context.Context) (o outcome) {
-	failed, err := c.runAll(ctx)
+	var failed []error
+	err := c.release.reservation.During(ctx, func(ctx context.Context) (err error) {
+		failed, err = c.runAll(ctx)
+		return err
+	})
+
 	switch {
 	case err != nil:
 		o = outcome{progress: c.release.progressAfter(ctx, err), err: err}
@@ -66,10 +71,8 @@ func (c *convergence) runAll(ctx context.Context) (failed []error, err error) {
 	if err := c.setUp(ctx); err != nil {
 		return nil, err
 	}
-	if err := c.runInRelease(ctx); err != nil {
-		return nil, err
-	}
 
+	c.run(ctx)
 	begun, failed := c.results()
 	var plain []*plan.Step
 	for i := range c.job.Steps {

@@ -44,10 +44,13 @@ func (e *Executor) beginUp(ctx context.Context, d *plan.Deployment, attached boo
 
 // up is the job of Up.
 func (c *convergence) up(ctx context.Context) (o outcome) {
-	if o.err = c.setUpServices(ctx); o.err == nil {
+	o.err = c.release.reservation.During(ctx, func(ctx context.Context) error {
+		if err := c.setUpServices(ctx); err != nil {
+			return err
+		}
 		o.ran = true
-		o.err = c.startServices(ctx)
-	}
+		return c.startServices(ctx)
+	})
 
 	o.progress = c.release.progressAfter(ctx, o.err)
 	needsUndo := len(c.job.Conversions) > 0 && (!o.ran || errors.Is(context.Cause(ctx), client.ErrDetached)) // which starts the services
@@ -72,7 +75,8 @@ func (c *convergence) setUpServices(ctx context.Context) error {
 
 // startServices carries out the steps, and reports their results.
 func (c *convergence) startServices(ctx context.Context) error {
-	if err := c.runInRelease(ctx); err != nil {
+	c.run(ctx)
+	if err := ctx.Err(); err != nil {
 		return err
 	}
 
@@ -84,14 +88,6 @@ func (c *convergence) startServices(ctx context.Context) error {
 		c.reportListeners(ctx)
 	}
 	return apply.Outcome(failed, len(c.services), "started")
-}
-
-// runInRelease is run for a release. It returns an error if ctx has ended, or somebody has cancelled the release.
-func (c *convergence) runInRelease(ctx context.Context) error {
-	return c.release.reservation.During(ctx, func(ctx context.Context) error {
-		c.run(ctx)
-		return ctx.Err()
-	})
 }
 
 // preview reports what run would do.

@@ -205,7 +205,8 @@ func (d *detector) checkDeploys() {
 		id := of.Project + "/" + of.Name
 		isCommand := of.Trigger.IsLocal() || of.Trigger == app.TriggerVariables
 		wasSeen := of.State == app.ReleaseFailed && isCommand && !of.Unattended // by the user who ran the command
-		if decided[id] || wasSeen || (of.State != app.ReleaseFailed && of.State != app.ReleaseSucceeded) {
+		hasFailed := of.State == app.ReleaseFailed || (of.State == app.ReleaseInterrupted && of.Unattended)
+		if decided[id] || wasSeen || (!hasFailed && of.State != app.ReleaseSucceeded) {
 			continue
 		}
 

@@ -5,15 +5,20 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"time"
 
 	"lattice/api/server"
 	"lattice/app"
 	"lattice/apply"
 	"lattice/apply/execute"
+	"lattice/internal/backoff"
 )
 
 // This file carries out the plans of 'ltc compose up' and 'ltc apply'. The command has begun their releases and uploaded their files.
 // From then on it only watches, so the releases need no lease.
+
+// answerTimeout is how long a failed release waits to hear that its command has seen the failure.
+const answerTimeout = 5 * time.Second
 
 // An execution is a plan that the leader carries out.
 type execution struct {
@@ -24,16 +29,13 @@ type execution struct {
 
 	interrupted context.Context // ends when the command reports Ctrl-C
 	interrupt   context.CancelFunc
+
+	isSeen bool // the command was there for the result; only for Run
 }
 
 // AcceptPlan implements server.Deploys.
 func (r *Runner) AcceptPlan(ctx context.Context, p app.ReleasePlan) (server.Execution, error) {
-	job, err := execute.Accept(p)
-	if err != nil {
-		return nil, err
-	}
-
-	x := &execution{r: r, job: job, who: app.PrincipalFromContext(ctx)}
+	x := &execution{r: r, who: app.PrincipalFromContext(ctx)}
 	for _, project := range apply.SortedSet(p.Projects) {
 		d, l, isLive := r.find(app.ReleaseID(app.WithReleaseKey(ctx, p.Key), project))
 		switch {
@@ -48,14 +50,31 @@ func (r *Runner) AcceptPlan(ctx context.Context, p app.ReleasePlan) (server.Exec
 		return nil, app.Invalid(`missing field "projects": name those whose releases have the key`)
 	}
 
+	job, err := r.decodePlan(p)
+	if err != nil {
+		return nil, err
+	}
+
+	x.job = job
 	x.interrupted, x.interrupt = context.WithCancel(context.Background())
 	for _, l := range x.releases {
 		if !l.entrust(x) {
 			x.withdraw()
 			return nil, app.Conflict("release %d of %s has ended, or already has a plan", l.record().Number, l.project)
 		}
+		if err := r.saveLive(l); err != nil {
+			x.withdraw()
+			return nil, err
+		}
 	}
 	return x, nil
+}
+
+// decodePlan decodes one plan at a time, because a malformed one can take much memory.
+func (r *Runner) decodePlan(p app.ReleasePlan) (*execute.AcceptedJob, error) {
+	r.decoding.Lock()
+	defer r.decoding.Unlock()
+	return execute.Accept(p)
 }
 
 // entrust lets x make the changes of l, and reports whether those were still to be made.
@@ -67,6 +86,7 @@ func (l *runningRelease) entrust(x *execution) bool {
 		return false
 	}
 	l.execution = x
+	l.rec.AwaitsJob = true
 	return true
 }
 
@@ -104,18 +124,17 @@ func (x *execution) Run(permitted, watched context.Context, send func(any)) erro
 		defer context.AfterFunc(l.ctx, func() { cancel(context.Cause(l.ctx)) })()
 	}
 
+	go x.limitUnwatchedTime(watched)
 	err := x.r.cfg.WithEngine(serving, x.who, func(e *apply.Env) error {
 		e.Progress = &progress{out: x.output(), brain: e.Brain}
-		report := x.job.CarryOut(x.interrupted, cancelled, e, send)
+		result := x.job.CarryOut(x.interrupted, cancelled, e, send)
 		if serving.Err() != nil { // the job's errors only say that the API was gone
-			x.end(app.ReleaseReport{Progress: app.ReportedAbandoned}, true)
+			x.abandon(context.Cause(serving))
 			return context.Cause(serving)
 		}
 
-		isUnattended := watched.Err() != nil
-		ending := x.end(report, isUnattended)
-		if !isUnattended {
-			send(x.job.LastEvent(ending))
+		x.conclude(result, watched, send)
+		if x.isSeen {
 			return nil
 		}
 		if err := x.job.RestoreRestartPolicies(serving); err != nil {
@@ -129,6 +148,21 @@ func (x *execution) Run(permitted, watched context.Context, send func(any)) erro
 	return err
 }
 
+// limitUnwatchedTime interrupts x if it goes on for too long after its command has left. Its waits may have no limit of their own.
+func (x *execution) limitUnwatchedTime(watched context.Context) {
+	select {
+	case <-watched.Done():
+	case <-x.interrupted.Done():
+	}
+
+	if backoff.Sleep(x.interrupted, deployTimeout) {
+		for _, l := range x.releases {
+			l.printf("warning: %v after its command had ended", errTooSlow)
+		}
+		x.interrupt()
+	}
+}
+
 // output returns where the progress of x is kept. The editors of one project must not read what happens in another.
 func (x *execution) output() io.Writer {
 	if l := x.releases[0]; len(x.releases) == 1 && slices.Equal(x.job.Projects(), []string{l.project}) {
@@ -137,17 +171,47 @@ func (x *execution) output() io.Writer {
 	return io.Discard
 }
 
-// end passes the job's report to its releases. If nobody has watched a failure, it raises an alert.
-func (x *execution) end(report app.ReleaseReport, isUnattended bool) execute.Ending {
-	ending := execute.Ending{Complete: true}
+// conclude ends the releases of a job that has come to a result, and tells the command. A failure that nobody has seen raises an alert.
+func (x *execution) conclude(result app.ReleaseProgress, watched context.Context, send func(any)) {
+	offset := int64(0)
 	if x.output() != io.Discard {
-		ending.Offset = x.releases[0].length()
+		offset = x.releases[0].length()
 	}
 
-	for _, l := range x.releases {
-		l.edit(func(rec *record) { rec.Unattended = isUnattended && report.Progress != app.ReportedSucceeded })
-		ending.Complete = ending.Complete && l.content().journal.isComplete(l.record())
-		ending.Refusal = errors.Join(ending.Refusal, x.r.deliver(x.r.term, l, report))
+	x.isSeen = watched.Err() == nil
+	if result != app.ReportedFailed {
+		refusal := x.report(x.job.Report)
+		send(x.job.LastEvent(refusal, offset))
+		return
 	}
-	return ending
+
+	// A connection that is lost in silence still looks open, so the command has to answer, which interrupts x.
+	send(x.job.LastEvent(nil, offset))
+	x.isSeen = x.isSeen && !backoff.Sleep(x.interrupted, answerTimeout)
+	_ = x.report(x.job.Report) // a release can only refuse a success
+}
+
+// abandon has the releases undone, because the job can't go on.
+func (x *execution) abandon(why error) {
+	for _, l := range x.releases {
+		l.printf("warning: the release can't go on: %v", why)
+	}
+	_ = x.report(func(string) app.ReleaseReport { return app.ReleaseReport{Progress: app.ReportedAbandoned} }) // as in conclude
+}
+
+// report passes each release the report for its project, and returns why they have refused it.
+func (x *execution) report(reportFor func(project string) app.ReleaseReport) (refusals error) {
+	for _, l := range x.releases {
+		report := reportFor(l.project)
+		isUndone := report.Progress == app.ReportedFailed || report.Progress == app.ReportedAbandoned
+		l.edit(func(rec *record) {
+			rec.Unattended = isUndone && !x.isSeen
+			rec.AwaitsJob = isUndone
+		})
+		if report.Progress == app.ReportedSent { // a new leader goes on to watch its rollouts
+			refusals = errors.Join(refusals, x.r.saveLive(l))
+		}
+		refusals = errors.Join(refusals, x.r.deliver(x.r.term, l, report))
+	}
+	return refusals
 }

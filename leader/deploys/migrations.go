@@ -2,12 +2,13 @@ package deploys
 
 import (
 	"slices"
+	"time"
 
 	"lattice/internal/changes"
 )
 
 // awaitMigrations deals with the migrations that an undone release has started, and that are still running. If its client has merely
-// left, the release keeps its claim until they end or it is cancelled, so that the next operation doesn't cut them short.
+// left, the release keeps its claim until they end, so that the next operation doesn't cut them short.
 func (r *Runner) awaitMigrations(l *runningRelease, hasLostClient bool) {
 	migrations := l.record().Migrations
 	for _, e := range l.content().journal.apps() {
@@ -26,11 +27,12 @@ func (r *Runner) awaitMigrations(l *runningRelease, hasLostClient bool) {
 	}
 }
 
-// awaitExit waits until an app has no running instance, or the release is cancelled.
+// awaitExit waits until an app has no running instance, the release is cancelled, or deployTimeout has passed.
 func (r *Runner) awaitExit(l *runningRelease, s subject) {
 	feed := r.cfg.Apps.Subscribe(changes.Key{Kind: changes.App, Name: s.Name})
 	defer feed.Close()
 
+	timeout := time.After(deployTimeout)
 	for {
 		changed := feed.Changed()
 		if !r.read("", s).Running {
@@ -39,6 +41,8 @@ func (r *Runner) awaitExit(l *runningRelease, s subject) {
 
 		select {
 		case <-changed:
+		case <-timeout:
+			return
 		case <-l.ctx.Done():
 			return
 		}

@@ -53,6 +53,9 @@ type record struct {
 	Migrations []string          `json:"migrations,omitempty"` // see app.ReleaseRequest
 	Converting map[string]uint64 `json:"converting,omitempty"` // the revisions of the running apps in app.ReleaseRequest.Converting
 
+	AwaitsJob      bool `json:"awaits_job,omitempty"`      // the leader has its plan, and only that job can make it succeed
+	WasInterrupted bool `json:"was_interrupted,omitempty"` // Failure is that its job or its client has stopped halfway
+
 	CancelledByAdmin bool `json:"cancelled_by_admin,omitempty"`
 
 	// Once it has succeeded:

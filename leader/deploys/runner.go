@@ -133,6 +133,7 @@ type Runner struct {
 	previewParents, open, planners ratelimit.Slots[string]
 	plans, previewTurns            ratelimit.Slots[struct{}]
 	turns, rehearsalTurns          turns
+	decoding                       sync.Mutex // held in decodePlan
 
 	mu           sync.Mutex                 // guards running, reservations, movedTags, builds, and additions to wg
 	running      map[string]*runningRelease // by ID, including queued deploys

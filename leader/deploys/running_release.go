@@ -10,6 +10,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/internal/backoff"
 	"lattice/internal/notify"
 	"lattice/internal/ratelimit"
 	"lattice/internal/table"
@@ -183,7 +184,7 @@ func (r *Runner) goLive(l *runningRelease, prepare func(*runningRelease) error, 
 	return nil
 }
 
-// resume takes over a release that an earlier term has left. A client goes on with the new leader, and so does a
+// resume takes over a release that an earlier term has left. A client that makes the changes goes on with the new leader, and so does a
 // rollout. A deploy on the brain is undone, even if it is tried again: the next attempt would otherwise have nothing to
 // do, and succeed without knowing whether the changes work.
 func (r *Runner) resume(rec record) error {
@@ -206,6 +207,10 @@ func (r *Runner) resume(rec record) error {
 		isOfLeader := rec.Trigger == app.TriggerUpdate || rec.Trigger == app.TriggerRollback
 		failure := errInterrupted
 		switch {
+		case rec.WasInterrupted, rec.AwaitsJob && rec.Failure == "":
+			resumed()
+			r.failInterrupted(ctx, l)
+			return
 		case rec.Failure != "":
 			failure = errors.New(rec.Failure)
 		case rec.Trigger == app.TriggerEdit:
@@ -238,6 +243,18 @@ func (r *Runner) resume(rec record) error {
 	return err
 }
 
+// failInterrupted undoes a local release whose job has ended with an earlier term. It first waits for the cells, which know whether a
+// migration is still running.
+func (r *Runner) failInterrupted(ctx context.Context, l *runningRelease) {
+	l.seal()
+	l.edit(func(rec *record) { rec.Unattended = rec.Unattended || !rec.WasInterrupted })
+	if !backoff.Sleep(ctx, app.ReleaseLease) {
+		r.fail(l, context.Cause(ctx))
+		return
+	}
+	r.fail(l, errClientLeft)
+}
+
 // conclude ends a release, after undoing it unless err is nil. If the term is over, the next term does that.
 func (r *Runner) conclude(l *runningRelease, err error) {
 	if err != nil {
@@ -254,7 +271,10 @@ func (r *Runner) conclude(l *runningRelease, err error) {
 // fail undoes a release, and ends it with err.
 func (r *Runner) fail(l *runningRelease, err error) {
 	if r.term.Err() == nil && len(l.seal())+len(l.record().Converting) > 0 {
-		l.edit(func(rec *record) { rec.Failure = excerpt(err.Error(), maxErrorBytes) })
+		l.edit(func(rec *record) {
+			rec.Failure = excerpt(err.Error(), maxErrorBytes)
+			rec.WasInterrupted = errors.Is(err, errClientLeft)
+		})
 		if err := r.saveLive(l); err != nil && r.term.Err() == nil {
 			r.cfg.Log.Warn("can't record the failure of a release", "release", l.record().ID, "err", err)
 		}
@@ -286,6 +306,8 @@ func (r *Runner) finish(l *runningRelease, err error) app.Release {
 	rec.Migrations = nil
 	rec.Converting = nil
 	rec.Failure = ""
+	rec.AwaitsJob = false
+	rec.WasInterrupted = false
 	rec.CancelledByAdmin = false
 
 	rows := table.Batch{}

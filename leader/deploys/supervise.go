@@ -207,7 +207,7 @@ func (r *Runner) supervise(ctx context.Context, l *runningRelease) {
 	case err != nil, report.Progress == app.ReportedSucceeded:
 	case report.Progress == app.ReportedFailed:
 		err = errors.New(cmp.Or(report.Error, "the command has failed"))
-	case report.Progress == app.ReportedSent, j.isComplete(rec):
+	case report.Progress == app.ReportedSent, r.onlyAwaitsRollouts(rec, j):
 		l.endTurn() // a canary may wait for days, and a deploy may be needed to repair a rollout
 		err = r.awaitVerdict(ctx, j)
 		l.edit(func(rec *record) { rec.Unattended = err != nil })
@@ -218,6 +218,14 @@ func (r *Runner) supervise(ctx context.Context, l *runningRelease) {
 		err = errClientLeft
 	}
 	r.conclude(l, err)
+}
+
+// onlyAwaitsRollouts reports whether an interrupted release has made all its changes, and its migrations have completed.
+func (r *Runner) onlyAwaitsRollouts(rec record, j journal) bool {
+	isUnfinished := func(name string) bool {
+		return j.index(subject{ofApp, name}) >= 0 && !r.read("", subject{ofApp, name}).Finished
+	}
+	return !rec.AwaitsJob && j.isComplete(rec) && !slices.ContainsFunc(rec.Migrations, isUnfinished)
 }
 
 // awaitVerdict waits until all rollouts of a release have ended, or one has failed.

@@ -5,17 +5,22 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"lattice/api"
 	"lattice/api/client"
 	"lattice/app"
 	"lattice/apply"
 	"lattice/apply/execute"
 	"lattice/apply/plan"
 	"lattice/apply/prepare"
+	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 //test:race
@@ -27,6 +32,10 @@ func TestLeaderCarriesOutPlans(t *testing.T) {
 		"closed foreground":  (*busyShop).testLostForegroundGetsItsPoliciesBack,
 		"lost connection":    (*busyShop).testCommandFindsItsReleaseAgain,
 		"Ctrl-C":             (*busyShop).testInterruptedPlanIsUndone,
+		"Ctrl-C, restarts":   (*busyShop).testMigrationIsAwaitedAcrossLeaders,
+		"only a migration":   (*busyShop).testInterruptedMigrationIsNoSuccess,
+		"frozen command":     (*busyShop).testUnansweredFailureIsAnAlert,
+		"seen failure":       (*busyShop).testSeenFailureIsNoAlert,
 		"removed user":       (*busyShop).testPlanEndsWithItsUser,
 		"forged plan":        (*busyShop).testPlanHasOnlyItsUsersRights,
 		"malformed plan":     (*busyShop).testMalformedPlanOnlyFails,
@@ -90,7 +99,7 @@ func (c *busyShop) testPlanOutlastsItsCommand() {
 
 func (c *busyShop) testUnattendedFailureIsAnAlert() {
 	id := c.leaveDuringMigration()
-	must(c.Order(c.t.Context(), "migrate.shop", app.Order{Action: app.OrderKill}))(c.t)
+	c.killMigration()
 
 	c.awaitRelease(id, app.ReleaseFailed)
 	c.expectVersion("shop", 1)
@@ -145,6 +154,70 @@ func (c *busyShop) testInterruptedPlanIsUndone() {
 	if c.hasDeployAlert() {
 		c.t.Error("Ctrl-C has raised an alert")
 	}
+}
+
+func (c *busyShop) testMigrationIsAwaitedAcrossLeaders() {
+	id := c.leaveDuringMigration()
+	for range 2 {
+		c.Brain.Stop()
+		c.Brain.Start()
+		time.Sleep(app.ReleaseLease + time.Second)
+	}
+
+	c.awaitRelease(id, app.ReleaseInterrupted)
+	if got := c.joined(&c.steps); got != "begin-1 end-1 begin-2 end-2" {
+		c.t.Errorf("when the release ends, the migrations have run as %s", got)
+	}
+	c.expectVersion("shop", 1)
+	c.Wait("there is an alert", c.hasDeployAlert)
+}
+
+// No step of web is missing if only its migration changes.
+func (c *busyShop) testInterruptedMigrationIsNoSuccess() {
+	onlyMigration := strings.Replace(busyShopFile, "    environment: [V]\n", "    environment: [V=1]\n", 1)
+	check(c.t, os.WriteFile(filepath.Join(c.dir, "compose.yaml"), []byte(onlyMigration), 0o600))
+	c.testInterruptedPlanIsUndone()
+}
+
+func (c *busyShop) killMigration() {
+	must(c.Order(c.t.Context(), "migrate.shop", app.Order{Action: app.OrderKill}))(c.t)
+}
+
+func (c *busyShop) testSeenFailureIsNoAlert() {
+	running := c.up(2)
+	c.killMigration()
+	if <-running == nil {
+		c.t.Error("the deploy has succeeded")
+	}
+	time.Sleep(time.Minute)
+	if c.hasDeployAlert() {
+		c.t.Error("there is an alert")
+	}
+}
+
+func (c *busyShop) testUnansweredFailureIsAnAlert() {
+	editor := addUser(c.t, c.Cluster, "editor", "shop").Client
+	id, _ := c.submit(editor, `{"Conversions": [{}]}`) // its connection stays open
+	c.awaitRelease(id, app.ReleaseFailed)
+	c.Wait("there is an alert", c.hasDeployAlert)
+}
+
+func TestUnwatchedPlanEnds(t *testing.T) {
+	tier.Integration(t)
+	clustertest.Virtual(t, func(t *testing.T) { newBusyShop(t).testUnwatchedPlanEnds() })
+}
+
+func (c *busyShop) testUnwatchedPlanEnds() {
+	c.Program("migrate", func(p *clustertest.Process) int {
+		<-p.Stopped
+		return 1
+	})
+
+	output := c.awaitRelease(c.leaveDuringMigration(), app.ReleaseInterrupted)
+	if !strings.Contains(output, "migrate.shop is still running") {
+		c.t.Errorf("the release's output is %q", output)
+	}
+	c.Wait("there is an alert", c.hasDeployAlert)
 }
 
 func (c *busyShop) testPlanEndsWithItsUser() {
@@ -217,4 +290,9 @@ func (c *busyShop) testMalformedPlanOnlyFails() {
 		c.awaitRelease(id, app.ReleaseFailed)
 	}
 	check(c.t, <-c.up(2))
+
+	huge := app.ReleasePlan{Key: "key", Projects: []string{"shop"}, Plan: []byte(`{"Steps": [` + strings.Repeat("0,", 100_000) + `0]}`)}
+	if err := editor.ExecuteRelease(c.t.Context(), huge, "", nil); !errors.Is(err, api.ErrTooLarge) {
+		c.t.Errorf("a plan with a huge list: got %v", err)
+	}
 }
