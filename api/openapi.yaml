@@ -9373,7 +9373,7 @@ components:
           type: string
           format: date-time
     DeployPlan:
-      description: A DeployPlan describes the changes that a Deploy would make.
+      description: A DeployPlan describes the changes that a deploy would make.
       type: object
       properties:
         variables:
@@ -9420,7 +9420,7 @@ components:
           description: undo the settings that were made by hand.
           type: boolean
     DeployStep:
-      description: A DeployStep is the action that a Deploy would take for an app.
+      description: A DeployStep is the action that a deploy would take for an app.
       type: object
       required: [app, action]
       properties:
@@ -13527,7 +13527,7 @@ components:
           format: date-time
     ReleaseTrigger:
       description: |-
-        A ReleaseTrigger says how a Deploy was started.
+        A ReleaseTrigger says how a Release was started.
 
         - `push`: git push or ltc deploy.
         - `git`: a new commit on a branch that is followed.
@@ -15056,19 +15056,19 @@ components:
       type: object
       properties:
         user:
-          description: see Deploy.
+          description: see Release.
           type: string
         user_id:
-          description: see Deploy.
+          description: see Release.
           type: string
         trigger:
           description: how the source came to the brain.
           $ref: '#/components/schemas/ReleaseTrigger'
         repository:
-          description: see Deploy.
+          description: see Release.
           type: string
         commit:
-          description: see Deploy.
+          description: see Release.
           type: string
     SourceFile:
       description: A SourceFile is a file or directory of a ReleaseSource.

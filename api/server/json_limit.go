@@ -10,7 +10,7 @@ import (
 // the size of a body doesn't bound the memory that decoding it takes.
 const maxJSONElements = 20_000
 
-var errTooManyElements = api.Errorf(api.ErrTooLarge, "the request body is too large: its lists can have %d elements in all", maxJSONElements)
+var errTooManyElements = api.Errorf(api.ErrTooLarge, "the request body is too large: its lists can have %d elements", maxJSONElements)
 
 // An elementLimiter reads JSON, and fails once its lists have more than maxJSONElements elements. It doesn't validate the JSON.
 type elementLimiter struct {
