@@ -33,7 +33,7 @@ function Row({ o, reload }) {
   return html`<tr>
     <td class="wrap">
       <b>${o.kind}</b> of ${targetOf(o)}
-      ${o.release && html` <a href=${`/projects/${o.projects[0]}/deploys/${o.id}`}>release ${o.release}</a>`}
+      ${o.release && html` <a class="in-text" href=${`/projects/${o.projects[0]}/deploys/${o.id}`}>release ${o.release}</a>`}
       <div class="muted small">
         ${o.user || 'Lattice'},
         <time datetime=${o.created_at} title=${moment(o.created_at)}>${since(o.created_at)} ago</time>
