@@ -71,7 +71,7 @@ func operations() []operation {
 		{name: "during-backup", variants: []string{"stop", "restart", "exec"}, possible: (*run).canMeetBackup, do: (*run).duringBackup},
 		{
 			name:     "overlap",
-			variants: strings.Fields("up backup killed-up killed-convert"),
+			variants: strings.Fields("up backup killed-up interrupted-up killed-convert"),
 			possible: (*run).canOverlap,
 			do:       (*run).overlap,
 		},

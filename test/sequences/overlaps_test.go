@@ -20,7 +20,7 @@ func (r *run) canOverlap(variant string) bool {
 	return isDeployable
 }
 
-// overlap runs 'compose up' beside another command, or after one that was killed at some moment. It must succeed.
+// overlap runs 'compose up' beside another command, or after one that was killed or interrupted at some moment. It must succeed.
 func (r *run) overlap(variant string) error {
 	if err := r.recover(); err != nil {
 		return err
@@ -41,6 +41,8 @@ func (r *run) overlap(variant string) error {
 		go func() { other <- r.backUp("") }()
 	case "killed-up":
 		other <- r.sh("timeout -s KILL 0.%d %s || true", 1+r.nextNumber()%9, composeUp)
+	case "interrupted-up":
+		other <- r.sh("timeout -s INT 0.%d %s || true", 1+r.nextNumber()%9, composeUp)
 	}
 	return mustSucceed(errors.Join(r.deploy("up", next), <-other))
 }
