@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"sync"
 	"time"
 
@@ -25,12 +26,40 @@ const (
 // A sentJob is a Job with the settings of its command.
 type sentJob struct {
 	Job
-	Steps []sentStep
+	Steps sentSteps
 
 	Timeout time.Duration
 	NoWait  bool
 	Program string
 	Brief   bool
+}
+
+// sentSteps is a list that is counted before it's decoded, because each step takes several kilobytes.
+type sentSteps []sentStep
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (steps *sentSteps) UnmarshalJSON(text []byte) error {
+	var encoded []json.RawMessage
+	if err := json.Unmarshal(text, &encoded); err != nil {
+		return err
+	}
+	if len(encoded) > maxSteps {
+		return app.Invalid("a plan can have at most %d apps: deploy them in several sets", maxSteps)
+	}
+
+	*steps = make(sentSteps, len(encoded))
+	for i, step := range encoded {
+		if err := decodeStrictly(step, &(*steps)[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func decodeStrictly(text []byte, v any) error {
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.DisallowUnknownFields()
+	return decoder.Decode(v)
 }
 
 func (c *convergence) sentJob() sentJob {
@@ -53,9 +82,11 @@ type AcceptedJob struct {
 // limited the size of its lists.
 func Accept(p app.ReleasePlan) (*AcceptedJob, error) {
 	j := &AcceptedJob{key: p.Key}
-	decoder := json.NewDecoder(bytes.NewReader(p.Plan))
-	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(&j.sent); err != nil {
+	err := decodeStrictly(p.Plan, &j.sent)
+	if errors.Is(err, app.ErrInvalid) {
+		return nil, err
+	}
+	if err != nil {
 		return nil, api.Errorf(api.ErrMalformed, "the plan can't be read (%v): use the ltc of the brain's version", err)
 	}
 
@@ -69,10 +100,6 @@ func Accept(p app.ReleasePlan) (*AcceptedJob, error) {
 
 // validate returns an ErrInvalid if j would cause unbounded work, or if its services could wait for each other forever.
 func (j *Job) validate() error {
-	if len(j.Steps) > maxSteps {
-		return app.Invalid("a plan can have at most %d apps: deploy them in several sets", maxSteps)
-	}
-
 	positions := map[string]int{}
 	for i, s := range j.Steps {
 		if _, isRepeated := positions[s.App]; isRepeated {
@@ -108,8 +135,9 @@ func (j *AcceptedJob) Projects() (projects []string) {
 }
 
 // CarryOut makes the changes through log.Brain. It passes its progress to log.Progress and to send, never concurrently. ctx ends for
-// Ctrl-C, and cancelled when the releases have been cancelled.
-func (j *AcceptedJob) CarryOut(ctx, cancelled context.Context, log *apply.Env, send func(any)) app.ReleaseProgress {
+// Ctrl-C, and cancelled when the releases have been cancelled. commit is called when only the removal of apps is left, which no undo could
+// take back.
+func (j *AcceptedJob) CarryOut(ctx, cancelled context.Context, log *apply.Env, send func(any), commit func() error) app.ReleaseProgress {
 	logged := newPlayer(ctx, New(log))
 	defer logged.close()
 
@@ -133,6 +161,7 @@ func (j *AcceptedJob) CarryOut(ctx, cancelled context.Context, log *apply.Env, s
 	}
 	j.c = newConvergence(New(e), sent.Job)
 	j.c.release = &release{Env: e, steps: sent.Job.Steps, reservation: apply.ReservationUntil(cancelled)}
+	j.c.commit = commit
 	if sent.Attached {
 		j.c.onOrdered = events.ordered
 	}

@@ -125,7 +125,7 @@ func TestPanicsOnlyFailTheJob(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		j.CarryOut(t.Context(), t.Context(), &apply.Env{Progress: apply.Silent{}}, func(any) {})
+		j.CarryOut(t.Context(), t.Context(), &apply.Env{Progress: apply.Silent{}}, func(any) {}, nil)
 		if report := j.Report(app.DefaultProject); report.Progress != app.ReportedFailed || !strings.Contains(report.Error, "internal error") {
 			t.Errorf("%s: got %+v", name, report)
 		}

@@ -32,6 +32,7 @@ type convergence struct {
 	isLeftToLeader bool // the command has lost sight of the job, which the leader goes on with
 
 	onOrdered func(*service) // called before a service's ordered is closed; may be nil
+	commit    func() error   // if not nil, it makes the release final before apps are pruned
 	ports     await.PortWarnings
 
 	stopped []plan.Handover // whose predecessors this command has stopped

@@ -96,7 +96,7 @@ func (c *convergence) conclude(ctx context.Context, last sentOutcome) outcome {
 		case app.ReportedFailed:
 			c.release.awaitUndo(ctx, id, last.Offset, o.err)
 		case app.ReportedAbandoned:
-			c.Progress.Info("\nThe brain undoes the release: '%s release show %s' follows that.", c.ProgramName(), id)
+			c.Progress.Info("\nChanged apps go back to their former versions: '%s release show %s' follows that.", c.ProgramName(), id)
 		}
 	}
 	return o

@@ -241,6 +241,10 @@ func (c *convergence) prune(ctx context.Context) error {
 		if err := c.BeforePrune(); err != nil {
 			return err
 		}
+	case c.commit != nil && !c.NoWait:
+		if err := c.commit(); err != nil {
+			return err
+		}
 	}
 
 	_, err := control.Remove(ctx, c.Env, names, control.RemoveOptions{IgnoreMissing: true})

@@ -163,12 +163,12 @@ func (d *detector) checkRollout(st app.Status) {
 	}
 }
 
-// checkTasks adds the tasks that have failed. Scheduled tasks are reported as problems instead, and builds fail a
+// checkTasks adds the tasks that have failed. Scheduled tasks are reported as problems instead, and builds and conversions fail a
 // deploy or a user's command.
 func (d *detector) checkTasks() {
 	count := map[string]int{}
 	for _, t := range d.Tasks {
-		if t.Schedule != "" || t.Build != nil || t.Cancelled {
+		if t.Schedule != "" || t.Build != nil || t.Cancelled || t.App.IsHelper() {
 			continue
 		}
 

@@ -2,6 +2,7 @@ package deploys
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -118,7 +119,22 @@ func (r *Runner) watchEdit(ctx context.Context, l *runningRelease) {
 		r.fail(l, err)
 		return
 	}
+	if err == nil && slices.ContainsFunc(l.seal().apps(), r.wasSuperseded) {
+		err = errSuperseded
+	}
 	r.finish(l, err)
+}
+
+var errSuperseded = errors.New("the app was changed again before this version had been rolled out")
+
+// wasSuperseded reports whether the rollout of an entry's revision has given way to another one before its end.
+func (r *Runner) wasSuperseded(e entry) bool {
+	written := e.written(state{}).App
+	now := r.appNow(e.Name)
+	if written == nil || now == nil || now.Rollout == nil {
+		return false
+	}
+	return now.Rollout.From < written.Revision && written.Revision < now.Rollout.To
 }
 
 // editedApp returns the app of a release that was made by hand, as the release has left it, or nothing if it's gone.

@@ -14,8 +14,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 	"unicode/utf8"
 
 	"lattice/api"
@@ -27,9 +29,11 @@ import (
 )
 
 // newRunner returns a Runner for files that fail before they need a cluster. test/clustertest has the others.
-func newRunner(t *testing.T) *Runner {
+func newRunner(t *testing.T) *Runner { return newRunnerOn(t, &table.Memory{}) }
+
+func newRunnerOn(t *testing.T, store table.Store) *Runner {
 	r, err := Open(Config{
-		Dir: filepath.Join(t.TempDir(), "deploys"), Disk: diskspace.NewKeeper(100), Store: &table.Memory{}, Emit: func(app.Event) {},
+		Dir: filepath.Join(t.TempDir(), "deploys"), Disk: diskspace.NewKeeper(100), Store: store, Emit: func(app.Event) {},
 		Caller: func(user string) (app.Principal, bool) {
 			return app.Principal{Name: user, Role: app.RoleAdmin}, true
 		},
@@ -208,6 +212,46 @@ func FuzzOutput(f *testing.F) {
 		o.read(max(offset, 0))
 		if got := o.read(0).Text; !utf8.ValidString(got) || strings.ContainsAny(got, "\x1b\a\r\u009b") || !strings.HasSuffix(got, "\n") {
 			t.Errorf("got %q", got)
+		}
+	})
+}
+
+// A fillableStore refuses writes while its disk is full.
+type fillableStore struct {
+	table.Memory
+	isFull atomic.Bool
+}
+
+func (s *fillableStore) Write(b table.Batch) error {
+	if s.isFull.Load() {
+		return app.ErrDiskFull
+	}
+	return s.Memory.Write(b)
+}
+
+func TestEndOfAReleaseIsSavedOnceThereIsRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := &fillableStore{}
+		r := newRunnerOn(t, store)
+		ctx := app.WithPrincipal(t.Context(), app.Principal{Name: "ann", Role: app.RoleAdmin})
+		d, err := r.Begin(ctx, app.ReleaseRequest{Project: "shop", Trigger: app.TriggerUp, Key: "key", Changed: []string{"web.shop"}})
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		store.isFull.Store(true)
+		if err := r.Report(ctx, d.ID, app.ReleaseReport{Progress: app.ReportedFailed, Error: "no room"}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		if shown, _ := r.Output(ctx, d.ID, 0); shown.Deploy.State != app.ReleaseFailed {
+			t.Errorf("while the disk is full, the release is %s", shown.Deploy.State)
+		}
+
+		store.isFull.Store(false)
+		time.Sleep(time.Minute)
+		if stored, _ := r.records.Get(d.ID); stored.State != app.ReleaseFailed {
+			t.Errorf("the stored release is %s", stored.State)
 		}
 	})
 }

@@ -50,7 +50,7 @@ func (r *Runner) AcceptPlan(ctx context.Context, p app.ReleasePlan) (server.Exec
 		return nil, app.Invalid(`missing field "projects": name those whose releases have the key`)
 	}
 
-	job, err := r.decodePlan(p)
+	job, err := r.decodePlan(ctx, x.who, p)
 	if err != nil {
 		return nil, err
 	}
@@ -70,10 +70,14 @@ func (r *Runner) AcceptPlan(ctx context.Context, p app.ReleasePlan) (server.Exec
 	return x, nil
 }
 
-// decodePlan decodes one plan at a time, because a malformed one can take much memory.
-func (r *Runner) decodePlan(p app.ReleasePlan) (*execute.AcceptedJob, error) {
-	r.decoding.Lock()
-	defer r.decoding.Unlock()
+// decodePlan decodes one plan of each user at a time, because a malformed one can take much memory.
+func (r *Runner) decodePlan(ctx context.Context, who app.Principal, p app.ReleasePlan) (*execute.AcceptedJob, error) {
+	release, err := r.decoders.Acquire(ctx, who.User())
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+
 	return execute.Accept(p)
 }
 
@@ -127,7 +131,7 @@ func (x *execution) Run(permitted, watched context.Context, send func(any)) erro
 	go x.limitUnwatchedTime(watched)
 	err := x.r.cfg.WithEngine(serving, x.who, func(e *apply.Env) error {
 		e.Progress = &progress{out: x.output(), brain: e.Brain}
-		result := x.job.CarryOut(x.interrupted, cancelled, e, send)
+		result := x.job.CarryOut(x.interrupted, cancelled, e, send, x.commit)
 		if serving.Err() != nil { // the job's errors only say that the API was gone
 			x.abandon(context.Cause(serving))
 			return context.Cause(serving)
@@ -146,6 +150,24 @@ func (x *execution) Run(permitted, watched context.Context, send func(any)) erro
 		return errStopping
 	}
 	return err
+}
+
+// commit makes the releases succeed whatever happens next, unless one has been cancelled.
+func (x *execution) commit() error {
+	for _, l := range x.releases {
+		var cause error
+		l.edit(func(rec *record) {
+			cause = context.Cause(l.ctx)
+			rec.IsFinal = cause == nil
+		})
+		if cause != nil {
+			return cause
+		}
+		if err := x.r.saveLive(l); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // limitUnwatchedTime interrupts x if it goes on for too long after its command has left. Its waits may have no limit of their own.

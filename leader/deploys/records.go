@@ -54,6 +54,7 @@ type record struct {
 	Converting map[string]uint64 `json:"converting,omitempty"` // the revisions of the running apps in app.ReleaseRequest.Converting
 
 	AwaitsJob      bool `json:"awaits_job,omitempty"`      // the leader has its plan, and only that job can make it succeed
+	IsFinal        bool `json:"is_final,omitempty"`        // its job only has apps left to remove, so it is never undone
 	WasInterrupted bool `json:"was_interrupted,omitempty"` // Failure is that its job or its client has stopped halfway
 
 	CancelledByAdmin bool `json:"cancelled_by_admin,omitempty"`
@@ -93,6 +94,10 @@ func (s *recordStore) Write(b table.Batch) error {
 func (r *Runner) find(id string) (d app.Release, l *runningRelease, isLive bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if end, isUnsaved := r.unsaved[id]; isUnsaved && end.rec.State != app.ReleaseSucceeded {
+		return end.rec.Release, end.release, false
+	}
+
 	rec, _ := r.records.Get(id)
 	if l = r.running[id]; l != nil && l.started && !rec.Ended() {
 		rec.State = app.ReleaseRunning

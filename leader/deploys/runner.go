@@ -130,13 +130,13 @@ type Runner struct {
 	term     context.Context
 	endTerm  context.CancelCauseFunc
 
-	previewParents, open, planners ratelimit.Slots[string]
-	plans, previewTurns            ratelimit.Slots[struct{}]
-	turns, rehearsalTurns          turns
-	decoding                       sync.Mutex // held in decodePlan
+	previewParents, open, planners, decoders ratelimit.Slots[string]
+	plans, previewTurns                      ratelimit.Slots[struct{}]
+	turns, rehearsalTurns                    turns
 
-	mu           sync.Mutex                 // guards running, reservations, movedTags, builds, and additions to wg
+	mu           sync.Mutex                 // guards running, unsaved, reservations, movedTags, builds, and additions to wg
 	running      map[string]*runningRelease // by ID, including queued deploys
+	unsaved      map[string]unsavedEnd      // by ID
 	reservations map[string]*reservation    // by the ID of their release
 	movedTags    map[api.TagName]movedTag
 	builds       map[string]tagsBeforeBuild // by repository
@@ -164,6 +164,7 @@ func Open(cfg Config) (*Runner, error) {
 	}
 
 	r.store = store
+	r.unsaved = map[string]unsavedEnd{}
 	r.reservations = map[string]*reservation{}
 	r.wired = make(chan struct{})
 	r.movedTags = map[api.TagName]movedTag{}
@@ -171,6 +172,7 @@ func Open(cfg Config) (*Runner, error) {
 	r.previewParents.PerKey = 1
 	r.open.PerKey = maxOpenPerUser
 	r.planners.PerKey = 1
+	r.decoders.PerKey = 1
 	r.previewTurns.PerKey = maxRunningPreviews
 	r.plans.PerKey = maxPlans
 	r.term, r.endTerm = context.WithCancelCause(context.Background())
@@ -487,9 +489,13 @@ func (r *Runner) Cancel(who app.Principal, id string) error {
 		return err
 	}
 
-	if who.IsAdmin() {
-		l.edit(func(rec *record) { rec.CancelledByAdmin = true })
+	l.recordMu.Lock()
+	defer l.recordMu.Unlock()
+	if l.rec.IsFinal {
+		return app.Conflict("it's too late to cancel the deploy %s: all its apps run, and it's removing the others", id)
 	}
+
+	l.rec.CancelledByAdmin = l.rec.CancelledByAdmin || who.IsAdmin()
 	l.cancel(errCancelled)
 	return nil
 }

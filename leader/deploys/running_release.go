@@ -207,6 +207,10 @@ func (r *Runner) resume(rec record) error {
 		isOfLeader := rec.Trigger == app.TriggerUpdate || rec.Trigger == app.TriggerRollback
 		failure := errInterrupted
 		switch {
+		case rec.IsFinal:
+			l.printf("warning: the leader has changed while apps were being removed: deploy again to remove any that are left")
+			r.conclude(l, nil)
+			return
 		case rec.WasInterrupted, rec.AwaitsJob && rec.Failure == "":
 			resumed()
 			r.failInterrupted(ctx, l)
@@ -307,6 +311,7 @@ func (r *Runner) finish(l *runningRelease, err error) app.Release {
 	rec.Converting = nil
 	rec.Failure = ""
 	rec.AwaitsJob = false
+	rec.IsFinal = false
 	rec.WasInterrupted = false
 	rec.CancelledByAdmin = false
 
@@ -325,13 +330,14 @@ func (r *Runner) finish(l *runningRelease, err error) app.Release {
 	switch {
 	case errors.Is(err, errCancelled):
 		rec.State = app.ReleaseCancelled
-	case errors.Is(err, errInterrupted), errors.Is(err, errClientLeft):
+	case errors.Is(err, errInterrupted), errors.Is(err, errClientLeft), errors.Is(err, errSuperseded):
 		rec.State = app.ReleaseInterrupted
 	}
 
 	rec.Bytes = c.addTo(rows, rec.ID) + len(encode(c.journal)) + len(encode(rec))
 	if err := r.save(&rec, &l.output, rows); err != nil && r.term.Err() == nil {
 		r.cfg.Log.Warn("can't record the end of a release", "release", rec.ID, "err", err)
+		r.saveLater(unsavedEnd{rec: rec, release: l, rows: rows, err: err})
 	}
 
 	isCommand := rec.Trigger.IsLocal() || rec.Trigger == app.TriggerEdit
@@ -345,4 +351,46 @@ func (r *Runner) finish(l *runningRelease, err error) app.Release {
 	l.endTurn() // a client that sees the release end may begin a rollback at once
 	l.end(rec.Release)
 	return rec.Release
+}
+
+// An unsavedEnd is the end of a release that the store has refused, as on a full disk.
+type unsavedEnd struct {
+	rec     record
+	release *runningRelease // for its output
+	rows    table.Batch
+	err     error
+}
+
+// saveLater tries to store an end until that works. Meanwhile, only a failure is shown, because the next leader would undo a success.
+func (r *Runner) saveLater(end unsavedEnd) {
+	const interval = 2 * time.Second
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.term.Err() != nil { // Serve may be waiting for r.wg
+		return
+	}
+
+	r.unsaved[end.rec.ID] = end
+	r.wg.Go(func() {
+		for isSaved := false; !isSaved && backoff.Sleep(r.term, interval); {
+			isSaved = r.save(new(end.rec), &end.release.output, end.rows) == nil
+		}
+
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		delete(r.unsaved, end.rec.ID)
+	})
+}
+
+// whyUnsaved returns the error for a release whose end the store refuses, or nil.
+func (r *Runner) whyUnsaved(id string) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	if end, isUnsaved := r.unsaved[id]; isUnsaved {
+		return app.Conflict("release %d of %s has made its changes, but a restart of the brain would undo them until it can %v",
+			end.rec.Number, end.rec.Project, end.err)
+	}
+	return nil
 }

@@ -170,9 +170,10 @@ func (r *Runner) deliver(ctx context.Context, l *runningRelease, report app.Rele
 
 // checkSucceeded returns an error unless a release that takes no more reports has succeeded.
 func (r *Runner) checkSucceeded(id string) error {
+	unsaved := r.whyUnsaved(id)
 	switch d, _ := r.Release(id); {
 	case !d.Ended():
-		return errStopping
+		return cmp.Or(unsaved, errStopping)
 	case d.State != app.ReleaseSucceeded:
 		return errEnded(d)
 	}
@@ -204,6 +205,8 @@ func (r *Runner) supervise(ctx context.Context, l *runningRelease) {
 	rec := l.record()
 
 	switch {
+	case rec.IsFinal:
+		err = nil
 	case err != nil, report.Progress == app.ReportedSucceeded:
 	case report.Progress == app.ReportedFailed:
 		err = errors.New(cmp.Or(report.Error, "the command has failed"))

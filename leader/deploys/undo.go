@@ -57,6 +57,10 @@ func (r *Runner) undo(l *runningRelease) (rolling []string) {
 		if p.kept != "" && p.Before.Finished {
 			l.edit(func(rec *record) { rec.KeptJobs = append(slices.Clone(rec.KeptJobs), p.Name) })
 		}
+		_, isConverting := rec.Converting[p.Name]
+		if rec.WasInterrupted && !isConverting && p.Before.Running && p.now != nil && p.now.Stopped && !p.start {
+			l.printf("warning: %s stays stopped, because another app may have changed its data: 'ltc start %[1]s' starts it", p.Name)
+		}
 		if p.rollBack {
 			rolling = append(rolling, p.Name)
 		}

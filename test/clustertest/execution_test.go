@@ -36,6 +36,8 @@ func TestLeaderCarriesOutPlans(t *testing.T) {
 		"only a migration":   (*busyShop).testInterruptedMigrationIsNoSuccess,
 		"frozen command":     (*busyShop).testUnansweredFailureIsAnAlert,
 		"seen failure":       (*busyShop).testSeenFailureIsNoAlert,
+		"pruning":            (*busyShop).testPruningIsFinal,
+		"superseded edit":    (*busyShop).testSupersededEditIsNoSuccess,
 		"removed user":       (*busyShop).testPlanEndsWithItsUser,
 		"forged plan":        (*busyShop).testPlanHasOnlyItsUsersRights,
 		"malformed plan":     (*busyShop).testMalformedPlanOnlyFails,
@@ -144,7 +146,7 @@ func (c *busyShop) testInterruptedPlanIsUndone() {
 	if err := <-running; !errors.Is(err, context.Canceled) {
 		c.t.Errorf("got %v", err)
 	}
-	c.expectOutput("The brain undoes the release: 'ltc release show " + id)
+	c.expectOutput("go back to their former versions: 'ltc release show " + id)
 
 	check(c.t, <-c.up(3))
 	c.awaitRelease(id, app.ReleaseInterrupted)
@@ -218,6 +220,46 @@ func (c *busyShop) testUnwatchedPlanEnds() {
 		c.t.Errorf("the release's output is %q", output)
 	}
 	c.Wait("there is an alert", c.hasDeployAlert)
+}
+
+func (c *busyShop) testPruningIsFinal() {
+	c.Program("linger", func(p *clustertest.Process) int {
+		<-p.Killed
+		return 0
+	})
+	applyFile := func(text string, version int) error {
+		check(c.t, os.WriteFile(filepath.Join(c.dir, "compose.yaml"), []byte(text), 0o600))
+		d := must(prepare.Files(c.t.Context(), c.engine(), c.load(version), plan.Options{Prune: true}))(c.t)
+		return onlyError(execute.New(c.engine()).Run(c.t.Context(), d))
+	}
+	const onlyWeb = "name: shop\nservices:\n  web: {image: cluster/shop/web, command: [serve], expose: [8080], environment: [V]}\n"
+	check(c.t, applyFile(onlyWeb+"  db: {image: cluster/shop/web, command: [linger], stop_grace_period: 15s}\n", 1))
+
+	running := make(chan error, 1)
+	go func() { running <- applyFile(onlyWeb, 2) }()
+	c.Wait("db is being removed", func() bool { return c.Status("db.shop").App.Image == "" })
+	id := c.newest(app.OperationDeploy, app.OperationRunning).ID
+	if err := c.CancelOperation(c.t.Context(), id); !errors.Is(err, app.ErrConflict) {
+		c.t.Errorf("a cancellation: got %v", err)
+	}
+
+	c.Brain.Stop()
+	c.Brain.Start()
+	check(c.t, <-running)
+	c.awaitRelease(id, app.ReleaseSucceeded)
+	c.expectVersion("shop", 2)
+	c.Wait("db is gone", func() bool { return len(must(c.Apps(c.t.Context()))(c.t)) == 1 })
+}
+
+func (c *busyShop) testSupersededEditIsNoSuccess() {
+	ctx := c.t.Context()
+	check(c.t, setEnv(ctx, c.Client, "web.shop", "COLOUR", "red"))
+	first := must(c.Releases(ctx))(c.t)[0].ID
+	check(c.t, setEnv(ctx, c.Client, "web.shop", "COLOUR", "blue"))
+	second := must(c.Releases(ctx))(c.t)[0].ID
+
+	c.awaitRelease(first, app.ReleaseInterrupted)
+	c.awaitRelease(second, app.ReleaseSucceeded)
 }
 
 func (c *busyShop) testPlanEndsWithItsUser() {
