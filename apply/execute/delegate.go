@@ -60,8 +60,12 @@ func (c *convergence) delegate(ctx context.Context) (o outcome, isDelegated bool
 		return c.conclude(ctx, *last), true
 	}
 
-	if errors.Is(err, app.ErrUnavailable) && ctx.Err() == nil {
+	switch {
+	case ctx.Err() != nil:
+	case errors.Is(err, app.ErrUnavailable):
 		err = c.followRelease(ctx)
+	default: // such as a full disk; without a report, the next deploy would wait for the lease
+		err = r.end(ctx, app.ReportedFailed, err)
 	}
 	if ctx.Err() != nil {
 		c.isLeftToLeader = true
