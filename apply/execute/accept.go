@@ -17,11 +17,11 @@ import (
 // This file is the leader's side of a job that a command has sent. The job is untrusted. It can only make requests with its user's
 // rights, so the checks here only bound the work that it causes.
 
-// Limits of a job that the leader carries out.
-const (
-	maxSteps        = 2000
-	maxDependencies = 5000
-)
+// maxSteps limits the apps of a job that the leader carries out.
+const maxSteps = 2000
+
+// MaxDependencies limits the dependencies of all apps in a job or a release. They cause work while the scheduler is locked.
+const MaxDependencies = 5000
 
 // A sentJob is a Job with the settings of its command.
 type sentJob struct {
@@ -120,8 +120,8 @@ func (j *Job) validate() error {
 			}
 		}
 	}
-	if dependencies > maxDependencies {
-		return app.Invalid("the apps of a plan can have at most %d dependencies: deploy them in several sets", maxDependencies)
+	if dependencies > MaxDependencies {
+		return app.Invalid("the apps of a plan can have at most %d dependencies: deploy them in several sets", MaxDependencies)
 	}
 	return nil
 }

@@ -38,7 +38,7 @@ func TestAcceptBoundsTheWork(t *testing.T) {
 	}
 	crowded := dependent("web")
 	crowded.Want.Instances = app.MaxInstances + 1
-	needy := dependent("web", make([]string, maxDependencies+1)...)
+	needy := dependent("web", make([]string, MaxDependencies+1)...)
 
 	for name, c := range map[string]struct {
 		plan app.ReleasePlan

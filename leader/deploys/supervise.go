@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/apply/execute"
 	"lattice/leader/rollout"
 )
 
@@ -87,9 +88,6 @@ func (r *Runner) Begin(ctx context.Context, req app.ReleaseRequest) (app.Release
 	return l.record().Release, nil
 }
 
-// maxDependencies limits the work that a release causes while the scheduler is locked.
-const maxDependencies = 5000
-
 func validateRelease(req app.ReleaseRequest) error {
 	names := slices.Concat(req.Apps, req.Changed, req.Removed)
 	subsets := slices.Concat(req.Migrations, req.Converting)
@@ -114,8 +112,9 @@ func validateRelease(req app.ReleaseRequest) error {
 		return app.Invalid("invalid name %.100q: use a-z, 0-9 and hyphens", req.Name)
 	case len(names) > 2*maxEntries, len(subsets) > 2*maxEntries:
 		return app.Invalid("a release can have at most %d apps: deploy them in several sets", maxEntries)
-	case len(req.Data) > maxEntries, needs > maxDependencies:
-		return app.Invalid("the apps of a release can have at most %d dependencies: deploy them in several sets", maxDependencies)
+	case len(req.Data) > maxEntries, needs > execute.MaxDependencies:
+		return app.Invalid("the apps of a release can have at most %d dependencies: deploy them in several sets",
+			execute.MaxDependencies)
 	case slices.ContainsFunc(slices.Concat(names, subsets), isForeign), slices.ContainsFunc(req.Data, isMalformed):
 		return app.Invalid("a release of the project %.100q can only have apps of that project", req.Project)
 	case req.Source != nil:

@@ -132,20 +132,22 @@ func (c *busyShop) up(version int) <-chan error { return c.upIn(c.context(), ver
 
 func (c *busyShop) upIn(ctx context.Context, version int) <-chan error {
 	files := c.load(version)
-	return inBackground(func() error {
-		e := c.engine()
-		end, err := prepare.Reserve(ctx, e, files)
-		if err != nil {
-			return err
-		}
-		defer end()
+	return inBackground(func() error { return reserveAndUp(ctx, c.engine(), files) })
+}
 
-		d, err := prepare.Files(ctx, e, files, plan.Options{})
-		if err != nil {
-			return err
-		}
-		return execute.New(e).Up(ctx, d)
-	})
+// reserveAndUp deploys files as 'ltc compose up -d' does once it has loaded them.
+func reserveAndUp(ctx context.Context, e *apply.Env, files *source.Files) error {
+	end, err := prepare.Reserve(ctx, e, files)
+	if err != nil {
+		return err
+	}
+	defer end()
+
+	d, err := prepare.Files(ctx, e, files, plan.Options{})
+	if err != nil {
+		return err
+	}
+	return execute.New(e).Up(ctx, d)
 }
 
 // newest returns the newest operation of a kind, which must be in a state.

@@ -12,9 +12,6 @@ import (
 	"lattice/api/client"
 	"lattice/app"
 	"lattice/apply"
-	"lattice/apply/execute"
-	"lattice/apply/plan"
-	"lattice/apply/prepare"
 	"lattice/apply/source"
 	"lattice/test/clustertest"
 )
@@ -40,19 +37,7 @@ func (c *faultShop) composeUp(ctx context.Context, version string) error {
 	check(c.t, os.MkdirAll(dir, 0o700))
 	check(c.t, os.WriteFile(filepath.Join(dir, "compose.yaml"), []byte(busyShopFile), 0o600))
 	files := must(source.Load(c.t.Context(), source.Source{Dir: dir, Host: "laptop", Env: map[string]string{"V": version}}))(c.t)
-
-	e := &apply.Env{Brain: c.Client, Progress: apply.Silent{}, Force: true}
-	end, err := prepare.Reserve(ctx, e, files)
-	if err != nil {
-		return err
-	}
-	defer end()
-
-	d, err := prepare.Files(ctx, e, files, plan.Options{})
-	if err != nil {
-		return err
-	}
-	return execute.New(e).Up(ctx, d)
+	return reserveAndUp(ctx, &apply.Env{Brain: c.Client, Progress: apply.Silent{}, Force: true}, files)
 }
 
 // runs returns a function that reports whether web.shop runs a version, and no other.
