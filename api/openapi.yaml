@@ -13542,7 +13542,7 @@ components:
       type: string
       enum: [push, git, api, up, apply, rollback, update, variables, fork, edit, ""]
     Remedy:
-      description: 'A Remedy is a command that helps with an error. ltc prints it, and the dashboard offers the page or the dialog that does the same. It gives no rights: whoever follows it sends an ordinary request.'
+      description: 'A Remedy is a command that helps with an error. ltc prints it, and the dashboard offers the page or the dialog that does the same. It gives no rights: following it sends an ordinary request.'
       type: object
       required: [command, effect]
       properties:

@@ -8,7 +8,7 @@ type ActorKind string
 
 // Kinds of actors.
 const (
-	ActorRepository ActorKind = "repository of " // whoever can commit to a project's repository
+	ActorRepository ActorKind = "repository of " // anyone who can commit to a project's repository
 	ActorWebhook    ActorKind = "webhook of "    // a project's webhook
 	ActorBuild      ActorKind = "build in "      // a build of a project
 	ActorProject    ActorKind = "project "       // see ProjectPrincipal

@@ -8,7 +8,7 @@ import (
 )
 
 // A Remedy is a command that helps with an error. ltc prints it, and the dashboard offers the page or the dialog that does the same.
-// It gives no rights: whoever follows it sends an ordinary request.
+// It gives no rights: following it sends an ordinary request.
 type Remedy struct {
 	Command   []string `json:"command"`              // the arguments of ltc, without placeholders
 	Effect    string   `json:"effect"`               // what the command does, such as "cancels it"
@@ -34,7 +34,7 @@ func (r Remedy) Advice(program string) string {
 	return command + " " + r.Effect
 }
 
-// A RemedyError is an error with remedies. Its message names them too, so that they get to whoever only reads or stores the text.
+// A RemedyError is an error with remedies. Its message names them too, for callers that only read or store the text.
 type RemedyError struct {
 	Err      error  // the error itself, whose message has no advice
 	Message  string // the message of Err, followed by the advice

@@ -111,7 +111,7 @@ func (e *Env) ReadState(ctx context.Context) (s State, err error) {
 	return s, nil
 }
 
-// Rehearses reports whether new versions in a project run on a fork first. Those of a first deploy don't.
+// Rehearses reports whether new versions in a project run on a fork first. A first deploy is never rehearsed.
 func (e *Env) Rehearses(project string, state State) bool {
 	p := state.Project(project)
 	isDeployed := slices.ContainsFunc(state.Apps, func(s app.Status) bool {

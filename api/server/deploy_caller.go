@@ -17,7 +17,7 @@ func WithInternalCaller(ctx context.Context, identify func() (app.Principal, err
 	return context.WithValue(ctx, internalCallerKey{}, identify)
 }
 
-// IsInternal reports whether ctx is that of a request that the brain itself has made.
+// IsInternal reports whether ctx belongs to a request that the brain made itself.
 func IsInternal(ctx context.Context) bool { return ctx.Value(internalCallerKey{}) != nil }
 
 // InternalCallerOf returns the caller of a request that the brain itself has made.

@@ -17,7 +17,7 @@ import (
 // A Job is what remains of a plan once its files are uploaded and its questions are answered. It needs nothing but the API, so the
 // leader can carry it out.
 type Job struct {
-	Steps []plan.Step `json:"-"` // shared with the Deployment, which so gets their results; see sentJob
+	Steps []plan.Step `json:"-"` // shared with the Deployment, which therefore sees their results; see sentJob
 
 	Conversions []directories.Conversion
 	Secrets     []source.SecretContent

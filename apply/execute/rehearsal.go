@@ -268,7 +268,7 @@ func (e *Executor) perform(ctx context.Context, plan rehearsedPlan, r Rehearsal)
 	return nil
 }
 
-// failuresOnly is a StepReporter that keeps the steps and URLs of a fork from passing for those of the deploy.
+// failuresOnly is a StepReporter that hides a fork's steps and URLs, which could be mistaken for the deploy's.
 type failuresOnly struct{ StepReporter }
 
 func (failuresOnly) StepBegins(plan.Step) {}

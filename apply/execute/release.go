@@ -186,7 +186,7 @@ func (r *release) end(ctx context.Context, progress app.ReleaseProgress, err err
 }
 
 // lastReport returns the report for the release of a project, whose steps have ended with err. An error can quote logs, so the editors
-// of one project don't get those of another.
+// of one project never see another project's.
 func (r *release) lastReport(project string, progress app.ReleaseProgress, err error) app.ReleaseReport {
 	report := app.ReleaseReport{Progress: progress}
 	isForeign := func(s plan.Step) bool { return app.ProjectOf(s.App) != project }
