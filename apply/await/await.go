@@ -14,12 +14,16 @@ import (
 	"lattice/api/client"
 	"lattice/app"
 	"lattice/apply"
+	"lattice/internal/backoff"
 )
 
 const (
 	shownLogLines    = 5   // log lines shown of a crashed instance
 	searchedLogLines = 100 // log lines searched for them
 )
+
+// lateLinesTimeout is how long a failure waits for the first log line of a container that has exited.
+const lateLinesTimeout = 2 * time.Second
 
 // TickInterval is how often conditions that depend on time alone are checked.
 const TickInterval = 100 * time.Millisecond
@@ -334,7 +338,15 @@ func (w *waiter) lastLogLines(ctx context.Context, in app.Instance, only func(ap
 	if only != nil {
 		t.Lines = 10_000 // the newest lines may be of the previous container
 	}
-	if err := t.Last(ctx); err != nil || len(words) == 0 {
+
+	err := t.Last(ctx)
+	exit := in.LastExit
+	mayBeOnTheirWay := exit != nil && (!exit.LogDone || exit.LogSeq > 0) // an exit can be reported before its lines arrive
+	for began := time.Now(); err == nil && len(words) == 0 && mayBeOnTheirWay && time.Since(began) < lateLinesTimeout; {
+		backoff.Sleep(ctx, TickInterval)
+		err = t.Last(ctx)
+	}
+	if err != nil || len(words) == 0 {
 		return nil // not worth a separate error
 	}
 
