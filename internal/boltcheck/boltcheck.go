@@ -79,6 +79,9 @@ func view(path string, options bbolt.Options, f func(*bbolt.Tx) error) (err erro
 		return err
 	}
 	defer db.Close()
+
+	// bbolt leaves a reader's lock to the closing of the file, but a child process has that open from its fork until its exec.
+	defer syscall.Flock(int(file.Fd()), syscall.LOCK_UN)
 	return db.View(f)
 }
 

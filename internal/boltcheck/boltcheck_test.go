@@ -2,11 +2,14 @@ package boltcheck_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"sync"
 	"testing"
 	"time"
 
@@ -99,5 +102,35 @@ func TestMissingOrOpenIsNotDamaged(t *testing.T) {
 
 	if err := boltcheck.File(path, time.Millisecond); !errors.Is(err, bbolterrors.ErrTimeout) || errors.Is(err, boltcheck.ErrDamaged) {
 		t.Errorf("open: got %v, want a timeout", err)
+	}
+}
+
+func TestChildProcessesDontKeepTheLock(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "db")
+	if err := write(path, bbolt.Options{}); err != nil {
+		t.Fatal(err)
+	}
+
+	var forking sync.WaitGroup
+	defer forking.Wait()
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	for range 4 {
+		forking.Go(func() {
+			for ctx.Err() == nil {
+				_ = exec.Command("true").Run() // only the fork matters
+			}
+		})
+	}
+
+	for range 300 {
+		if err := boltcheck.File(path, time.Second); err != nil {
+			t.Fatal(err)
+		}
+		db, err := bbolt.Open(path, 0, &bbolt.Options{Timeout: time.Nanosecond})
+		if err != nil {
+			t.Fatal(err)
+		}
+		db.Close()
 	}
 }
