@@ -12302,6 +12302,10 @@ components:
         waits_for:
           description: the ID of another operation, while it's waiting.
           type: string
+        steps:
+          description: the last 20 that it has begun, oldest first. A release has its output instead.
+          type: array
+          items: {$ref: '#/components/schemas/OperationStep'}
         output:
           description: '`output` and `error` can quote data, so only the operation''s user and admins get them. A release has its own; see ReleaseOutput. the last lines.'
           type: array
@@ -12358,6 +12362,18 @@ components:
         - `interrupted`: the leader has stopped, or the client that it needed.
       type: string
       enum: [waiting, running, succeeded, failed, cancelled, interrupted]
+    OperationStep:
+      description: An OperationStep is a part of an Operation. It lasts until the next one begins, or the operation ends.
+      type: object
+      required: [text, began_at]
+      properties:
+        text:
+          description: such as "Dumping the data".
+          type: string
+        began_at:
+          description: by the leader's clock.
+          type: string
+          format: date-time
     Order:
       description: An Order is a user's request to all containers of a Compose service.
       type: object

@@ -25,6 +25,8 @@ type Operation struct {
 	Step     string         `json:"step,omitempty"`      // what it's doing or waiting for, until it has ended
 	WaitsFor string         `json:"waits_for,omitempty"` // the ID of another operation, while it's waiting
 
+	Steps []OperationStep `json:"steps,omitempty"` // the last 20 that it has begun, oldest first. A release has its output instead.
+
 	// Output and Error can quote data, so only the operation's user and admins get them. A release has its own; see ReleaseOutput.
 	Output []string `json:"output,omitempty" secret:"value"` // the last lines
 	Error  string   `json:"error,omitempty" secret:"value"`  // why it didn't succeed, with advice; may have several lines
@@ -33,6 +35,12 @@ type Operation struct {
 
 	CreatedAt time.Time `json:"created_at"`
 	EndedAt   time.Time `json:"ended_at,omitzero"` // zero while it's waiting or running
+}
+
+// An OperationStep is a part of an Operation. It lasts until the next one begins, or the operation ends.
+type OperationStep struct {
+	Text    string    `json:"text"`     // such as "Dumping the data"
+	BeganAt time.Time `json:"began_at"` // by the leader's clock
 }
 
 // NewOperationID returns a random ID for an operation.

@@ -11,6 +11,7 @@ import (
 
 	"lattice/api/server"
 	"lattice/app"
+	"lattice/operations"
 )
 
 // A processStep is the action that brings a process in line with its app.
@@ -45,15 +46,19 @@ func (a cfApp) isChanging() bool {
 	return a.state() == "STARTED" && a.status.App.Rollout != nil && !a.status.App.Rollout.Ended()
 }
 
+func processesOf(guid string) operations.Resource {
+	return operations.Resource("the processes of the app " + guid)
+}
+
 // lockProcesses waits until nothing else starts or stops the processes of an app. After any wait, the app is read
 // again.
 func (c *call) lockProcesses(a *cfApp) (unlock func(), err error) {
-	if unlock, ok := c.processTurns.TryAcquire(a.GUID); ok {
+	if unlock, busy := c.cfg.Operations.TryLock(c.r.Context(), processesOf(a.GUID)); busy == nil {
 		return unlock, nil
 	}
 
 	c.release() // the other one may be waiting for a registry
-	if unlock, err = c.processTurns.Acquire(c.r.Context(), a.GUID); err != nil {
+	if unlock, err = c.cfg.Operations.Lock(c.r.Context(), processesOf(a.GUID)); err != nil {
 		return nil, err
 	}
 	if *a, err = c.app(a.GUID); err != nil {
@@ -262,8 +267,8 @@ func (s *Server) FinishProcesses(ctx context.Context) {
 }
 
 func (s *Server) finishProcesses(ctx context.Context, guid string) (err error) {
-	unlock, ok := s.processTurns.TryAcquire(guid)
-	if !ok {
+	unlock, busy := s.cfg.Operations.TryLock(ctx, processesOf(guid))
+	if busy != nil {
 		return nil
 	}
 	defer unlock()

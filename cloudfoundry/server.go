@@ -20,6 +20,7 @@ import (
 	"lattice/internal/notify"
 	"lattice/internal/ratelimit"
 	"lattice/internal/table"
+	"lattice/operations"
 )
 
 // Limits of requests.
@@ -47,6 +48,8 @@ type Config struct {
 	Dir     string // temporary directory for uploads on their way to Sources; need not exist
 	Sources Sources
 
+	Operations *operations.Runner // for its locks
+
 	Domain   string // of the cluster
 	Builder  string // image with the buildpacks, or buildpacks.AutoBuilder
 	RunImage string // the base image for files that run without a build
@@ -68,7 +71,6 @@ type Key interface {
 func New(cfg Config) (*Server, error) {
 	s := &Server{cfg: cfg, turns: ratelimit.Slots[string]{PerKey: 1}, largeBodies: ratelimit.Slots[string]{PerKey: maxLargeBodies}}
 	s.reads.PerKey = maxReads
-	s.processTurns.PerKey = 1
 	s.unsettled = notify.NewSignal()
 	if err := s.load(); err != nil {
 		return nil, err
@@ -103,8 +105,7 @@ type Server struct {
 	// request of each user.
 	turns, largeBodies, reads ratelimit.Slots[string]
 
-	processTurns ratelimit.Slots[string] // by the GUID of an app, see lockProcesses
-	unsettled    notify.Signal           // wakes FinishProcesses
+	unsettled notify.Signal // wakes FinishProcesses
 }
 
 // ServeHTTP answers requests for Cloud Foundry's API, and passes on all others.

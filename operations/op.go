@@ -1,6 +1,7 @@
 package operations
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,12 +18,13 @@ import (
 // Limits of a record.
 const (
 	keptLines     = 50
+	keptSteps     = 20
 	maxLineBytes  = 400
 	maxErrorBytes = 4000
 )
 
 // An Op is an operation that hasn't ended, as the code that carries it out sees it. Its methods are safe for concurrent use, and
-// Printf and SetStep do nothing for nil.
+// Printf, SetStep and SetAmount do nothing for nil.
 type Op struct {
 	runner *Runner
 	spec   Spec
@@ -42,6 +44,7 @@ type Op struct {
 	// Runner.mu guards these.
 	record     app.Operation
 	blocker    *Op
+	percent    int         // of the current step; 0 if unknown
 	checkpoint *checkpoint // replaced, and never modified
 }
 
@@ -76,6 +79,9 @@ func (o *Op) Record() app.Operation {
 // current is Record for a caller that holds Runner.mu.
 func (o *Op) current() app.Operation {
 	record := o.record
+	if o.percent > 0 && !record.Ended() {
+		record.Step = fmt.Sprintf("%s (%d %%)", cmp.Or(record.Step, "Copying"), o.percent)
+	}
 	if o.blocker != nil && !record.Ended() {
 		record.State = app.OperationWaiting
 		record.WaitsFor = o.blocker.spec.ID
@@ -122,10 +128,31 @@ func (o *Op) edit(change func()) {
 
 func (o *Op) setBlocker(other *Op) { o.edit(func() { o.blocker = other }) }
 
-// SetStep says what the operation is doing now. Viewers can read that, so it must not quote data.
+// SetStep says what the operation is doing now, and adds that to its steps unless it's empty. Viewers can read it, so it must not quote
+// data.
 func (o *Op) SetStep(text string) {
-	if o != nil {
-		o.edit(func() { o.record.Step = excerpt(text, maxLineBytes) })
+	if o == nil {
+		return
+	}
+
+	text = excerpt(text, maxLineBytes)
+	o.edit(func() {
+		if text == o.record.Step {
+			return
+		}
+		o.record.Step = text
+		o.percent = 0
+		if text != "" {
+			earlier := o.record.Steps[max(0, len(o.record.Steps)-keptSteps+1):]
+			o.record.Steps = append(slices.Clip(earlier), app.OperationStep{Text: text, BeganAt: time.Now().UTC()})
+		}
+	})
+}
+
+// SetAmount says how much of the current step is done, in any unit. It does nothing if total is 0.
+func (o *Op) SetAmount(done, total int64) {
+	if o != nil && total > 0 {
+		o.edit(func() { o.percent = int(min(100, done*100/total)) })
 	}
 }
 

@@ -136,7 +136,7 @@ func (r *Runner) inherit(rec record, hasClaims bool) {
 	spec := Spec{ID: rec.ID, Kind: rec.Kind, Projects: rec.Projects, Subject: rec.Subject, ClaimsNothing: !hasClaims}
 	o := r.newOp(r.life, spec, app.Principal{ID: rec.UserID, Name: rec.User})
 	o.record = rec.Operation
-	o.record.Step = "Finishing or undoing what was interrupted"
+	o.SetStep("Finishing or undoing what was interrupted")
 	o.checkpoint = rec.Checkpoint
 	o.isInherited = true
 	if by := rec.Checkpoint.CancelledBy; by != "" {

@@ -1,8 +1,8 @@
 // Package operations keeps track of the leader's long work, and decides what happens when two pieces of it meet in a project. It knows
 // no feature: a feature begins an operation, waits for its claims, does the work and ends it.
 //
-// rules.go has the pure table of claims, claims.go the queue of each project, and recovery.go what happens to interrupted work. Begin
-// with Runner.
+// rules.go has the pure table of claims, claims.go the queue of each project, locks.go the locks on smaller things, and recovery.go what
+// happens to interrupted work. Begin with Runner.
 package operations
 
 import (
@@ -85,6 +85,7 @@ type Runner struct {
 
 	changed          notify.Broadcast // after any change of an operation
 	queuesChanged    notify.Broadcast
+	locksChanged     notify.Broadcast
 	unsettledChanged notify.Broadcast // wakes Serve
 
 	mu       sync.Mutex
@@ -92,6 +93,7 @@ type Runner struct {
 	unsaved  map[string]bool     // the IDs of the records that differ from the store
 	open     map[string]*Op      // by ID
 	queues   map[string][]*place // by project, in order of arrival
+	locks    []*lock             // in order of arrival
 	releases Releases
 	terms    []context.Context // see EndWith
 

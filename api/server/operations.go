@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"sync/atomic"
 
@@ -124,9 +123,7 @@ func (s *server) beginOperation(ctx context.Context, c *gin.Context, spec operat
 func noteStep(op *operations.Op, progress any) {
 	switch p := progress.(type) {
 	case app.VolumeProgress:
-		if p.Done > 0 && p.Total > 0 {
-			op.SetStep(fmt.Sprintf("%d %% done", min(100, p.Done*100/p.Total)))
-		}
+		op.SetAmount(p.Done, p.Total)
 	case api.DatabaseProgress:
 		op.SetStep(p.Step)
 	case app.DrillProgress:

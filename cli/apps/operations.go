@@ -88,7 +88,7 @@ func newOperationShow(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show ID",
 		Short: "Follow an operation until it ends",
-		Long: `Print the output of an operation, and follow it until it ends. The command fails unless the operation has succeeded.
+		Long: `Print the steps and the output of an operation, and follow it until it ends. The command fails unless it has succeeded.
 Ctrl-C only stops following it.`,
 		Example: st.Program + " operation show 3f9a1c0b7e42",
 		Args:    cmdutil.RangeArgs(1, 1, "ID"),
@@ -163,8 +163,15 @@ func followOperation(ctx context.Context, st *cmdutil.Streams, c *client.Client,
 		for _, line := range o.Output[max(0, len(o.Output)-(o.Lines-last.Lines)):] {
 			apply.Relay(progress, line)
 		}
+		for _, step := range o.Steps {
+			if !slices.Contains(last.Steps, step) {
+				st.Info("%s %s", step.BeganAt.Local().Format(time.TimeOnly), step.Text)
+			}
+		}
+
 		isSaid := len(o.Output) > 0 && strings.HasPrefix(o.Output[len(o.Output)-1], o.Step)
-		if o.Step != last.Step && o.Step != "" && !isSaid {
+		isListed := len(o.Steps) > 0 && o.Steps[len(o.Steps)-1].Text == o.Step
+		if o.Step != last.Step && o.Step != "" && !isSaid && !isListed {
 			st.Info("%s", o.Step)
 		}
 

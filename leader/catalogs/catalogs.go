@@ -16,10 +16,10 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/apply/template"
-	"lattice/internal/ratelimit"
 	"lattice/internal/table"
 	"lattice/leader/deploys"
 	"lattice/leader/repositories"
+	"lattice/operations"
 	"lattice/scheduler"
 )
 
@@ -33,15 +33,15 @@ type Config struct {
 	Store        table.Store
 	Scheduler    *scheduler.Scheduler
 	Deploys      *deploys.Runner
+	Operations   *operations.Runner
 	Repositories *repositories.Set
 	RouterURLs   func() (http, https url.URL) // see template.Target
 }
 
 // A Set has the catalogues during a term. It implements server.Catalogs.
 type Set struct {
-	cfg      Config
-	records  *table.Table[record]    // by name
-	projects ratelimit.Slots[string] // held from checking that a project is unused until its deploy has begun
+	cfg     Config
+	records *table.Table[record] // by name
 }
 
 type record struct {
@@ -57,9 +57,12 @@ func Open(cfg Config) (*Set, error) {
 		return nil, err
 	}
 
-	s := &Set{cfg: cfg, records: records}
-	s.projects.PerKey = 1
-	return s, nil
+	return &Set{cfg: cfg, records: records}, nil
+}
+
+// lock is held from checking that a project is unused until its deploy has begun.
+func (s *Set) lock(ctx context.Context, project string) (unlock func(), err error) {
+	return s.cfg.Operations.Lock(ctx, operations.Resource("the template of "+project))
 }
 
 // Catalogs returns the catalogues, sorted by name.

@@ -22,7 +22,7 @@ func (s *Set) Plan(ctx context.Context, who app.Principal, r app.TemplateRequest
 
 // Deploy stores a template's variables, and begins to deploy its files.
 func (s *Set) Deploy(ctx context.Context, who app.Principal, r app.TemplateRequest) (app.TemplateDeploy, error) {
-	release, err := s.projects.Acquire(ctx, r.Project)
+	release, err := s.lock(ctx, r.Project)
 	if err != nil {
 		return app.TemplateDeploy{}, err
 	}
@@ -48,7 +48,7 @@ func (s *Set) Deploy(ctx context.Context, who app.Principal, r app.TemplateReque
 // Export stores a template's variables without deploying it, so that the user can adapt its files first. A project that
 // the template was deployed to stays as it is.
 func (s *Set) Export(ctx context.Context, who app.Principal, r app.TemplateRequest) (app.TemplateDetails, error) {
-	release, err := s.projects.Acquire(ctx, r.Project)
+	release, err := s.lock(ctx, r.Project)
 	if err != nil {
 		return app.TemplateDetails{}, err
 	}

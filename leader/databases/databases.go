@@ -13,7 +13,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 
 	"lattice/api"
 	"lattice/api/server"
@@ -49,7 +48,6 @@ type Config struct {
 type Manager struct {
 	cfg     Config
 	records *table.Table[record] // by the service's unique name
-	busy    sync.Map             // the names of the services that are being changed
 }
 
 // Open loads the records, and starts nothing.
@@ -82,7 +80,7 @@ func (m *Manager) Create(ctx context.Context, name string, r api.DatabaseRequest
 	if err != nil {
 		return err
 	}
-	unlock, err := m.lock(name)
+	unlock, err := m.lock(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -222,7 +220,7 @@ func (m *Manager) majorOf(ctx context.Context, t *database.Template, a app.App) 
 
 // Remove implements server.Databases.
 func (m *Manager) Remove(ctx context.Context, name string, deleteData bool) error {
-	unlock, err := m.lock(name)
+	unlock, err := m.lock(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -295,7 +293,7 @@ func (m *Manager) CheckUpdate(ctx context.Context, now, next app.App) error {
 	switch {
 	case err != nil:
 		return err
-	case s.Change != nil && !next.Inherit(now).Spec.Equal(now.Spec) && m.isBusy(now.Name):
+	case s.Change != nil && !next.Inherit(now).Spec.Equal(now.Spec) && m.cfg.Operations.IsLocked(resourceOf(now.Name)):
 		return errBusy(now.Name)
 	case next.Compose || next.ApplySet != "":
 		return app.ServiceNameTaken(now.Name)
@@ -373,16 +371,10 @@ func (m *Manager) volumesOf(name string) map[string]app.VolumeStatus {
 	return all
 }
 
-func (m *Manager) lock(name string) (unlock func(), err error) {
-	if _, isBusy := m.busy.LoadOrStore(name, true); isBusy {
-		return nil, errBusy(name)
-	}
-	return func() { m.busy.Delete(name) }, nil
-}
+func resourceOf(name string) operations.Resource { return operations.Resource("the database " + name) }
 
-func (m *Manager) isBusy(name string) bool {
-	_, isBusy := m.busy.Load(name)
-	return isBusy
+func (m *Manager) lock(ctx context.Context, name string) (unlock func(), err error) {
+	return m.cfg.Operations.TryLock(ctx, resourceOf(name))
 }
 
 func errBusy(name string) error {

@@ -119,7 +119,7 @@ func (m *Manager) RollBack(ctx context.Context, name string, step func(string)) 
 
 // changeVersion calls do with a locked service that the user may change. finishChange settles whatever do leaves unfinished.
 func (m *Manager) changeVersion(ctx context.Context, name string, do func(service) error) error {
-	unlock, err := m.lock(name)
+	unlock, err := m.lock(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -323,7 +323,7 @@ func (m *Manager) adoptChange(name string) {
 
 // finishChange is the settler of recovery.
 func (m *Manager) finishChange(ctx context.Context, _ app.Operation, g goal) error {
-	unlock, err := m.lock(g.Name)
+	unlock, err := m.lock(ctx, g.Name)
 	if err != nil {
 		return operations.Unsettled(err)
 	}

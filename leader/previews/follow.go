@@ -79,8 +79,8 @@ func (s *Set) endAll(ctx context.Context, project string, p plan) {
 	}
 
 	for _, branch := range slices.AppendSeq(p.deleted, maps.Keys(p.abandoned)) {
-		unlock, isFree := s.locks.TryAcquire(key(project, branch))
-		if !isFree {
+		unlock, busy := s.cfg.Operations.TryLock(ctx, resourceOf(project, branch))
+		if busy != nil {
 			continue
 		}
 
@@ -120,7 +120,7 @@ func (s *Set) end(ctx context.Context, now situation, branch string) error {
 
 // update deploys the newest commit of a followed branch, if that is still due.
 func (s *Set) update(ctx context.Context, project, branch string) {
-	unlock, err := s.locks.Acquire(ctx, key(project, branch))
+	unlock, err := s.cfg.Operations.Lock(ctx, resourceOf(project, branch))
 	if err != nil {
 		return
 	}

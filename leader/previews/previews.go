@@ -18,11 +18,11 @@ import (
 
 	"lattice/app"
 	"lattice/app/fork"
-	"lattice/internal/ratelimit"
 	"lattice/internal/table"
 	"lattice/leader/deploys"
 	"lattice/leader/forks"
 	"lattice/leader/repositories"
+	"lattice/operations"
 	"lattice/scheduler"
 )
 
@@ -35,6 +35,7 @@ type Config struct {
 	Scheduler    *scheduler.Scheduler
 	Forks        *forks.Manager
 	Deploys      *deploys.Runner
+	Operations   *operations.Runner
 	Repositories *repositories.Set
 
 	Caller func(user string) (app.Principal, bool) // with the rights that the user has now
@@ -45,15 +46,19 @@ type Config struct {
 // A Set has the previews of all projects during a term. It implements server.Previews, and is safe for concurrent use.
 type Set struct {
 	cfg     Config
-	records *table.Table[record]    // by key
-	locks   ratelimit.Slots[string] // by key; held while a preview or its record is changed
-	running sync.Map                // by key: the context.CancelFunc of the commit that is being deployed
+	records *table.Table[record] // by key
+	running sync.Map             // by key: the context.CancelFunc of the commit that is being deployed
 }
 
 // Open loads the records without starting any work.
 func Open(cfg Config) (*Set, error) {
 	records, err := table.Open[record](cfg.Store, "previews")
-	return &Set{cfg: cfg, records: records, locks: ratelimit.Slots[string]{PerKey: 1}}, err
+	return &Set{cfg: cfg, records: records}, err
+}
+
+// resourceOf returns what is locked while a preview or its record is changed.
+func resourceOf(project, branch string) operations.Resource {
+	return operations.Resource(fmt.Sprintf("the preview of %s for %s", project, branch))
 }
 
 func (s *Set) situation(project string) situation {
@@ -116,7 +121,7 @@ func (s *Set) Provide(ctx context.Context, project string, r app.PreviewRequest)
 	if err := (app.ForkChange{TTL: &ttl}).Validate(); err != nil {
 		return app.Preview{}, err
 	}
-	unlock, err := s.locks.Acquire(ctx, key(project, r.Branch))
+	unlock, err := s.cfg.Operations.Lock(ctx, resourceOf(project, r.Branch))
 	if err != nil {
 		return app.Preview{}, err
 	}
@@ -209,7 +214,11 @@ func (s *Set) Pushed(project, set string) map[string]string {
 
 // Push deploys a pushed commit to the preview of req.Branch. req is as for the parent. out gets the progress, and never the password.
 func (s *Set) Push(ctx context.Context, req deploys.Request, out io.Writer) (app.ForkStatus, error) {
-	unlock, err := s.locks.Acquire(ctx, key(req.Project, req.Branch))
+	resource := resourceOf(req.Project, req.Branch)
+	if s.cfg.Operations.IsLocked(resource) {
+		fmt.Fprintf(out, "Waiting for an earlier change of %s. 'ltc operations' shows how far that is.\n", resource)
+	}
+	unlock, err := s.cfg.Operations.Lock(ctx, resource)
 	if err != nil {
 		return app.ForkStatus{}, err
 	}
@@ -233,9 +242,8 @@ func (s *Set) Push(ctx context.Context, req deploys.Request, out io.Writer) (app
 
 // Delete removes the preview of a pushed branch, which the user of req has deleted. It cancels the branch's deploy.
 func (s *Set) Delete(ctx context.Context, req deploys.Request) error {
-	k := key(req.Project, req.Branch)
-	s.cancel(k)
-	unlock, err := s.locks.Acquire(ctx, k)
+	s.cancel(key(req.Project, req.Branch))
+	unlock, err := s.cfg.Operations.Lock(ctx, resourceOf(req.Project, req.Branch))
 	if err != nil {
 		return err
 	}

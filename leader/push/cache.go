@@ -128,7 +128,7 @@ func (s *Server) Run(ctx context.Context) error {
 			if name == "" { // see emptyRepository and copiesDir
 				continue
 			}
-			if unlock, ok := s.locks.TryAcquire(t); ok {
+			if unlock, busy := s.cfg.Operations.TryLock(ctx, t.resource()); busy == nil {
 				s.tidy(t, false)
 				unlock()
 			}

@@ -26,6 +26,7 @@ import (
 	"lattice/internal/ratelimit"
 	"lattice/leader/deploys"
 	"lattice/leader/previews"
+	"lattice/operations"
 )
 
 const (
@@ -36,10 +37,11 @@ const (
 
 // Config configures a Server. All fields are required.
 type Config struct {
-	Dir      string // holds the repositories; created by the first push
-	Deploys  *deploys.Runner
-	Previews *previews.Set
-	Disk     *diskspace.Keeper
+	Dir        string // holds the repositories; created by the first push
+	Deploys    *deploys.Runner
+	Operations *operations.Runner
+	Previews   *previews.Set
+	Disk       *diskspace.Keeper
 
 	HasApps   func(project, name string) bool // whether a project has an app, or a set of apps, with this name
 	IsProject func(name string) bool          // whether a project is in use
@@ -51,7 +53,6 @@ type Config struct {
 // A Server serves Git clients. All methods may be called concurrently.
 type Server struct {
 	cfg     Config
-	locks   ratelimit.Slots[target]
 	perUser ratelimit.Slots[string]
 	empty   sync.Mutex // held while the empty repository is created
 
@@ -61,7 +62,7 @@ type Server struct {
 
 // New returns a Server.
 func New(cfg Config) *Server {
-	s := &Server{cfg: cfg, locks: ratelimit.Slots[target]{PerKey: 1}, perUser: ratelimit.Slots[string]{PerKey: maxPerUser}}
+	s := &Server{cfg: cfg, perUser: ratelimit.Slots[string]{PerKey: maxPerUser}}
 	s.previewPushes.PerKey = maxPreviewPushes
 	return s
 }
@@ -170,13 +171,12 @@ func (s *Server) emptyRepository(ctx context.Context) (git.Repo, error) {
 // push serves 'git push'. The lock is taken before the client learns the branches, so that of two pushes the second
 // sees the first. It fills in work if it has accepted branches for previews.
 func (s *Server) push(ctx context.Context, c call, work *previewWork) error {
-	unlock, ok := s.locks.TryAcquire(c.target)
-	if !ok {
+	if s.cfg.Operations.IsLocked(c.target.resource()) {
 		fmt.Fprintf(c.Stderr, "Waiting for another push to %s\n", c.target)
-		var err error
-		if unlock, err = s.locks.Acquire(ctx, c.target); err != nil {
-			return err
-		}
+	}
+	unlock, err := s.cfg.Operations.Lock(ctx, c.target.resource())
+	if err != nil {
+		return err
 	}
 	defer unlock()
 	defer func() { s.tidy(c.target, len(work.requests) > 0) }()

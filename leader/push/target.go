@@ -6,12 +6,17 @@ import (
 	"strings"
 
 	"lattice/app"
+	"lattice/operations"
 )
 
 // A target is the app or project that the path of a remote's URL names.
 type target struct {
 	name    string // see app.Release.Name
 	project string // empty if the path doesn't say
+}
+
+func (t target) resource() operations.Resource {
+	return operations.Resource("the Git repository " + t.project + "/" + t.name)
 }
 
 // parseTarget parses NAME, PROJECT/NAME or NAME.PROJECT, with or without slashes around it and .git at the end.

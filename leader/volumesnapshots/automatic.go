@@ -100,10 +100,14 @@ func (k *Keeper) takeScheduled(ctx context.Context, due volumes.SnapshotVolume, 
 	}
 
 	group, err := k.withGroups(ids)
-	if err != nil || !k.tryLock(group) { // another volume of the group may be due, too
+	if err != nil {
 		return err
 	}
-	defer k.unlock(group)
+	unlock, busy := k.ops.TryLock(ctx, resourcesOf(group)...)
+	if busy != nil { // another volume of the group may be due, too
+		return nil
+	}
+	defer unlock()
 
 	now := time.Now()
 	if last, _ := checked.Load(due.ID); last != nil && !isDue(due, last.(time.Time), now) {
@@ -161,10 +165,11 @@ func (k *Keeper) prunable(v volumes.SnapshotVolume, needed map[string]string) []
 
 func (k *Keeper) prune(ctx context.Context, v app.StoredVolume, names []string) (err error) {
 	group := []app.StoredVolume{v}
-	if !k.tryLock(group) {
+	unlock, busy := k.ops.TryLock(ctx, resourcesOf(group)...)
+	if busy != nil { // the next round tries again
 		return nil
 	}
-	defer k.unlock(group)
+	defer unlock()
 
 	for _, name := range names {
 		if failure := k.remove(ctx, group, name); failure != nil {

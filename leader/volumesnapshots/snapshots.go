@@ -15,14 +15,13 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 
 	"lattice/app"
 	"lattice/app/fork"
 	"lattice/app/sessions"
 	"lattice/exec"
-	"lattice/internal/notify"
 	"lattice/leader/volumechanges"
+	"lattice/operations"
 	"lattice/scheduler"
 	"lattice/scheduler/volumes"
 )
@@ -32,36 +31,29 @@ type Keeper struct {
 	sched   *scheduler.Scheduler
 	volumes *volumes.Controller
 	broker  *exec.Broker
+	ops     *operations.Runner
 	emit    func(app.Event)
 	log     *slog.Logger
 
 	releases Releases
-
-	unlocked notify.Broadcast
-
-	mu     sync.Mutex      // guards the fields below
-	locked map[string]bool // by volume ID
 }
 
 // New returns a Keeper that reaches cells through broker.
-func New(s *scheduler.Scheduler, broker *exec.Broker, emit func(app.Event), log *slog.Logger) *Keeper {
-	return &Keeper{sched: s, volumes: s.Volumes(), broker: broker, emit: emit, log: log, locked: map[string]bool{}}
+func New(s *scheduler.Scheduler, broker *exec.Broker, ops *operations.Runner, emit func(app.Event), log *slog.Logger) *Keeper {
+	return &Keeper{sched: s, volumes: s.Volumes(), broker: broker, ops: ops, emit: emit, log: log}
 }
 
 // Lock waits until nothing else is done with the snapshots of any of the volumes, and keeps it that way until unlock
 // is called. So a snapshot can't be deleted during a rollback, or be left behind by a move. Lock fails only if ctx ends.
 func (k *Keeper) Lock(ctx context.Context, group []app.StoredVolume) (unlock func(), err error) {
-	for {
-		unlocked := k.unlocked.Changed()
-		if k.tryLock(group) {
-			return func() { k.unlock(group) }, nil
-		}
-		select {
-		case <-unlocked:
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
-		}
+	return k.ops.Lock(ctx, resourcesOf(group)...)
+}
+
+func resourcesOf(group []app.StoredVolume) (all []operations.Resource) {
+	for _, v := range group {
+		all = append(all, operations.Resource("the snapshots of volume "+v.ID))
 	}
+	return all
 }
 
 // lockAndLocate calls Lock, updates the elements of group that have moved meanwhile, and waits for their new cells.
@@ -80,27 +72,6 @@ func (k *Keeper) lockAndLocate(ctx context.Context, group []app.StoredVolume) (u
 
 	k.awaitArrival(ctx, idsOf(group))
 	return unlock, nil
-}
-
-func (k *Keeper) tryLock(group []app.StoredVolume) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if slices.ContainsFunc(group, func(v app.StoredVolume) bool { return k.locked[v.ID] }) {
-		return false
-	}
-	for _, v := range group {
-		k.locked[v.ID] = true
-	}
-	return true
-}
-
-func (k *Keeper) unlock(group []app.StoredVolume) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for _, v := range group {
-		delete(k.locked, v.ID)
-	}
-	k.unlocked.Notify()
 }
 
 // withGroups returns the volumes with these IDs and the other images of their groups, in order. The error says why a
@@ -414,6 +385,7 @@ func (k *Keeper) rollBack(
 		return app.SnapshotSet{}, err
 	}
 	volumechanges.Expect(ctx, volumechanges.Goal{ID: set[0].ID, Epoch: set[0].Epoch + 1, Base: name})
+	operations.FromContext(ctx).SetStep("Stopping the apps, and going back to " + name)
 	if err := k.whileHeld(ctx, set, func() error { return commit(set) }); err != nil {
 		return app.SnapshotSet{}, err
 	}

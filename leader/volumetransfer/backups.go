@@ -47,7 +47,6 @@ type Backups struct {
 	vc    Copier
 	repos *volumebackup.Store
 	plans *table.Table[app.BackupPlan] // by app.BackupScope.Flag
-	turns ratelimit.Slots[string]      // by project, so that a project's backups don't overlap
 
 	failed *table.Table[app.Problem] // backups that users have started, by source.id
 
@@ -67,7 +66,6 @@ func OpenBackups(cfg BackupConfig) (*Backups, error) {
 	}
 	failed, err := table.Open[app.Problem](cfg.Store, "backup-failures")
 	b := &Backups{cfg: cfg, vc: cfg.Copier, repos: cfg.Repositories, plans: plans, failed: failed, opened: time.Now()}
-	b.turns.PerKey = 1
 	b.upkeeps.PerKey = 2
 	return b, err
 }
@@ -348,7 +346,7 @@ func (r run) inTurn(ctx context.Context, project string, sources []*source, save
 		defer r.inClusterPlan.Delete(project)
 	}
 
-	release, err := r.turns.Acquire(ctx, project)
+	release, err := r.cfg.Operations.Lock(ctx, operations.Resource("the backups of "+project))
 	if err != nil {
 		fail(sources, err)
 		return

@@ -17,6 +17,7 @@ import (
 	"lattice/exec"
 	"lattice/internal/backoff"
 	"lattice/leader/volumechanges"
+	"lattice/operations"
 	"lattice/scheduler/volumes"
 )
 
@@ -106,6 +107,7 @@ func (vc Copier) move(ctx context.Context, m *volumes.Move, cell string, progres
 
 // catchUp copies the images of a move while in use, until a round is no longer much smaller than the previous round.
 func (vc Copier) catchUp(ctx context.Context, m *volumes.Move, cell string, progress func(app.VolumeProgress)) error {
+	operations.FromContext(ctx).SetStep("Copying while the apps run")
 	var before int64
 	for round := range maxCatchUpRounds {
 		_, sent, err := vc.syncCopy(ctx, m.Images, sessions.VolumeSync{Cell: cell}, progress)
@@ -137,6 +139,7 @@ func (vc Copier) handOver(
 	}
 	defer unlock()
 
+	operations.FromContext(ctx).SetStep("Stopping the apps, and copying the rest")
 	all := slices.Concat(m.Images, m.Plain)
 	var names []string
 	for _, v := range all {

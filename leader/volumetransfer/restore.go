@@ -75,7 +75,9 @@ func (b *Backups) restore(
 		}
 	}()
 
+	op := operations.FromContext(ctx)
 	for i, v := range all {
+		op.SetStep("Filling a new volume for " + v.VolumeKey.String())
 		if err := receive(backups[i], v.StoredVolume); err != nil {
 			return result, b.adviseOnRoom(v, err)
 		}
@@ -97,6 +99,7 @@ func (b *Backups) restore(
 		}
 	}
 
+	op.SetStep("Switching to the new data")
 	release, err := b.holdAll(ctx, replaced, "is being restored")
 	if err != nil {
 		return result, err

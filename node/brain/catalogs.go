@@ -18,6 +18,7 @@ func (l *leader) openCatalogs() (err error) {
 		Store:        l.store,
 		Scheduler:    l.sched,
 		Deploys:      l.deploys,
+		Operations:   l.operations,
 		Repositories: l.repositories,
 		RouterURLs: func() (http, https url.URL) {
 			return parse(l.ingress.HTTPURL(l.cfg.Domain)), parse(l.ingress.HTTPSURL(l.cfg.Domain))

@@ -208,7 +208,7 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 		return nil, err
 	}
 	volumechanges.Register(l.operations, l.sched.Volumes())
-	l.snapshots = volumesnapshots.New(l.sched, l.broker, l.journal.Emit, log.With("part", "snapshots"))
+	l.snapshots = volumesnapshots.New(l.sched, l.broker, l.operations, l.journal.Emit, log.With("part", "snapshots"))
 	l.volumes = volumetransfer.New(l.sched, l.broker, l.snapshots)
 	if err = l.openBackups(); err != nil {
 		return nil, err
@@ -455,21 +455,22 @@ func (l *leader) serveAPI(ctx context.Context) error {
 
 	if l.cfg.CloudFoundry || l.cfg.Receptor {
 		cf, err := cloudfoundry.New(cloudfoundry.Config{
-			API:       handler,
-			SSH:       l.sshInfo(),
-			Records:   l.store,
-			Key:       l.store.SecretsKey(),
-			Cluster:   l.store.ID(),
-			Log:       log,
-			Dir:       filepath.Join(l.cfg.DataDir, "brain", "cloudfoundry"),
-			MaxUpload: int64(l.cfg.MaxBuildSourceMB) << 20,
-			Sources:   l.images.Registry,
-			Account:   l.directory.Account,
-			Emit:      l.journal.Emit,
-			Domain:    l.cfg.Domain,
-			Builder:   l.cfg.CFBuilder,
-			RunImage:  l.cfg.CFRunImage,
-			Disk:      l.disk,
+			API:        handler,
+			SSH:        l.sshInfo(),
+			Records:    l.store,
+			Key:        l.store.SecretsKey(),
+			Cluster:    l.store.ID(),
+			Log:        log,
+			Dir:        filepath.Join(l.cfg.DataDir, "brain", "cloudfoundry"),
+			MaxUpload:  int64(l.cfg.MaxBuildSourceMB) << 20,
+			Sources:    l.images.Registry,
+			Account:    l.directory.Account,
+			Emit:       l.journal.Emit,
+			Domain:     l.cfg.Domain,
+			Builder:    l.cfg.CFBuilder,
+			RunImage:   l.cfg.CFRunImage,
+			Disk:       l.disk,
+			Operations: l.operations,
 		})
 		if err != nil {
 			return err

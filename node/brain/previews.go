@@ -15,6 +15,7 @@ func (l *leader) openPreviews() (err error) {
 		Scheduler:    l.sched,
 		Forks:        l.forks,
 		Deploys:      l.deploys,
+		Operations:   l.operations,
 		Repositories: l.repositories,
 		Caller:       l.directory.Caller,
 		Emit:         l.journal.Emit,

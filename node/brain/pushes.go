@@ -11,12 +11,13 @@ import (
 // newPushes returns the server for git push. It needs l.deploys and l.previews.
 func (l *leader) newPushes() *push.Server {
 	return push.New(push.Config{
-		Dir:      filepath.Join(l.cfg.DataDir, "git"),
-		Deploys:  l.deploys,
-		Disk:     l.disk,
-		Log:      l.log.With("part", "git push"),
-		Emit:     l.journal.Emit,
-		Previews: l.previews,
+		Dir:        filepath.Join(l.cfg.DataDir, "git"),
+		Deploys:    l.deploys,
+		Operations: l.operations,
+		Disk:       l.disk,
+		Log:        l.log.With("part", "git push"),
+		Emit:       l.journal.Emit,
+		Previews:   l.previews,
 		HasApps: func(project, name string) bool {
 			return slices.ContainsFunc(l.sched.Statuses(), func(s app.Status) bool {
 				short, in := app.SplitName(s.App.Name)

@@ -62,16 +62,18 @@ var interruptibles = map[string]interruptible{
 	"snapshot rollback":   {kind: app.OperationRestore, prepare: (*faultShop).rollBack, hasSnapshots: true},
 	"clone":               {kind: app.OperationClone, prepare: (*faultShop).clone, hasSnapshots: true},
 
-	"deploy":   {kind: app.OperationDeploy, prepare: (*faultShop).deploy},
-	"rollback": {kind: app.OperationRollback, prepare: (*faultShop).rollBackProject},
-	"drill":    {kind: app.OperationDrill, prepare: (*faultShop).drill},
-	"fork":     {kind: app.OperationFork, prepare: (*faultShop).fork, hasSnapshots: true},
-	"refresh":  {kind: app.OperationRefresh, prepare: (*faultShop).refresh, hasSnapshots: true},
-	"snapshot": {kind: app.OperationSnapshot, prepare: (*faultShop).takeSnapshot, hasSnapshots: true},
-	"failover": {kind: app.OperationFailover, prepare: (*faultShop).failOver, hasSnapshots: true},
+	"deploy":     {kind: app.OperationDeploy, prepare: (*faultShop).deploy},
+	"rollback":   {kind: app.OperationRollback, prepare: (*faultShop).rollBackProject},
+	"edit":       {kind: app.OperationEdit, prepare: (*faultShop).edit},
+	"passphrase": {kind: app.OperationMaintenance, prepare: (*faultShop).changePassphrase},
+	"drill":      {kind: app.OperationDrill, prepare: (*faultShop).drill},
+	"fork":       {kind: app.OperationFork, prepare: (*faultShop).fork, hasSnapshots: true},
+	"refresh":    {kind: app.OperationRefresh, prepare: (*faultShop).refresh, hasSnapshots: true},
+	"snapshot":   {kind: app.OperationSnapshot, prepare: (*faultShop).takeSnapshot, hasSnapshots: true},
+	"failover":   {kind: app.OperationFailover, prepare: (*faultShop).failOver, hasSnapshots: true},
 }
 
-// Each operation meets each fault at its beginning, in its middle and at its end. Its record must then say what has become of the data.
+// Each operation meets each fault at each of its steps. Its record must then say what has become of the data.
 func TestOperationsEndDoneOrUndone(t *testing.T) {
 	tier.Long(t, "data")
 	needs.Btrfs(t)
@@ -156,16 +158,14 @@ func newFaultShop(t *testing.T, hasSnapshots bool) *faultShop {
 func (c *faultShop) testFaults(kind interruptible) {
 	c.SetPassphrase()
 	undisturbed := kind.prepare(c)
-	began := time.Now()
-	check(c.t, undisturbed.run(c.t.Context()))
-	took := time.Since(began)
+	moments := c.momentsOf(undisturbed)
 	time.Sleep(time.Minute)
 	if !undisturbed.isDone() {
 		c.t.Fatal("it isn't done although it has succeeded")
 	}
 
 	for _, fault := range []string{"lost client", "Ctrl-C", "power cut", "restart"} {
-		for _, after := range []time.Duration{min(took/3, 20*time.Millisecond), took / 2, took - 5*time.Millisecond} {
+		for _, after := range moments {
 			attempt := kind.prepare(c)
 			o := c.disturb(kind.kind, attempt, fault, after)
 			c.t.Logf("%s after %v: %s %s", fault, after, o.State, o.Error)
@@ -174,6 +174,48 @@ func (c *faultShop) testFaults(kind interruptible) {
 			}
 		}
 	}
+}
+
+// momentsOf runs an operation, and returns a time in each of its steps, and one just before its end.
+func (c *faultShop) momentsOf(attempt trial) (moments []time.Duration) {
+	const interval = 10 * time.Millisecond
+
+	began := time.Now()
+	ended := make(chan time.Duration, 1)
+	go func() {
+		if err := attempt.run(c.t.Context()); err != nil {
+			c.t.Error(err)
+		}
+		ended <- time.Since(began)
+	}()
+
+	for last := ""; ; {
+		select {
+		case took := <-ended:
+			return append(moments, took/2, max(0, took-5*time.Millisecond))
+		case <-time.After(interval):
+		}
+		if step := c.currentStep(); step != last {
+			last = step
+			moments = append(moments, time.Since(began))
+		}
+	}
+}
+
+// currentStep describes how far the newest operation is. Some of its steps only show in what they do to apps and volumes.
+func (c *faultShop) currentStep() string {
+	ctx := c.t.Context()
+	var facts []any
+	if all := must(c.Operations(ctx))(c.t); len(all) > 0 {
+		facts = append(facts, all[0].ID, len(all[0].Steps))
+	}
+	for _, s := range must(c.Apps(ctx))(c.t) {
+		facts = append(facts, s.App.Name, s.App.Revision, s.App.Stopped, len(s.Instances), s.RunningCount())
+	}
+	for _, v := range must(c.Volumes(ctx))(c.t) {
+		facts = append(facts, v.ID, v.Cell, v.Epoch, v.State)
+	}
+	return fmt.Sprintln(facts...)
 }
 
 // disturb returns an operation that has met a fault, once it has ended. It's zero if the request didn't arrive.
@@ -218,6 +260,7 @@ func (c *faultShop) judge(kind interruptible, attempt trial, fault string, o app
 
 	hasSucceeded := o.State == app.OperationSucceeded
 	mayBePartial := kind.goesForward && fault == "Ctrl-C"
+	isUnrecorded := kind.kind == app.OperationEdit && o.ID == "" && isDone // an edit is one write, and its record is the next
 	isSpare := func(v app.VolumeStatus) bool { return v.State == app.VolumeSpare }
 	switch {
 	case o.ID != "" && !o.Ended():
@@ -226,7 +269,7 @@ func (c *faultShop) judge(kind interruptible, attempt trial, fault string, o app
 		return "all cells are up"
 	case hasSucceeded && !isDone:
 		return "it isn't done"
-	case !hasSucceeded && !isUndone && !mayBePartial:
+	case !hasSucceeded && !isUndone && !mayBePartial && !isUnrecorded:
 		return "it isn't undone"
 	case o.ID != "" && !hasSucceeded && fault == "lost client":
 		return "it should have gone on"

@@ -204,3 +204,34 @@ func (c *faultShop) failOver() trial {
 		isUndone: func() bool { return c.volume().Cell == v.Cell },
 	}
 }
+
+func (c *faultShop) edit() trial {
+	a := c.Status(faultApp).App
+	before := a.Env["V"]
+	c.rounds++
+	a.Env = map[string]string{"V": fmt.Sprint(c.rounds)}
+
+	has := func(version string) func() bool {
+		return func() bool { return c.Status(faultApp).App.Env["V"] == version && c.serves("first")() }
+	}
+	run := func(ctx context.Context) error {
+		editing, end, err := c.ReserveEdit(ctx, faultApp)
+		if err != nil {
+			return err
+		}
+		defer end()
+		return onlyError(c.UpdateApp(editing, a, app.RolloutOptions{}, false))
+	}
+	return trial{run: run, isDone: has(a.Env["V"]), isUndone: has(before)}
+}
+
+func (c *faultShop) changePassphrase() trial {
+	check(c.t, c.backup().run(c.t.Context()))
+	c.rounds++
+	passphrase := fmt.Sprint("another long passphrase ", c.rounds)
+
+	isReadable := func() bool { return c.CheckBackups(c.t.Context(), app.BackupScope{Project: "shop"}) == nil }
+	run := func(ctx context.Context) error { return c.ChangeBackupPassphrase(ctx, passphrase, ignoreProgress) }
+	isInUse := func() bool { return isReadable() && c.SetBackupPassphrase(c.t.Context(), passphrase) == nil }
+	return trial{run: run, isDone: isInUse, isUndone: isReadable}
+}

@@ -28,6 +28,14 @@ const cancel = (o, done) =>
     },
   });
 
+const Steps = ({ steps }) =>
+  html`<details class="small">
+    <summary>Steps</summary>
+    <ol>
+      ${steps.map((s) => html`<li>${s.text} <time class="muted" datetime=${s.began_at}>${moment(s.began_at)}</time></li>`)}
+    </ol>
+  </details>`;
+
 function Row({ o, reload }) {
   const detail = o.step || o.error;
   return html`<tr>
@@ -38,7 +46,7 @@ function Row({ o, reload }) {
         ${o.user || 'Lattice'},
         <time datetime=${o.created_at} title=${moment(o.created_at)}>${since(o.created_at)} ago</time>
       </div>
-      ${detail && html`<div class="small lines">${detail}</div>`}
+      ${detail && html`<div class="small lines">${detail}</div>`} ${o.steps && html`<${Steps} steps=${o.steps} />`}
     </td>
     <td><span class="tag ${tones[o.state] ?? ''}">${o.state}</span></td>
     <td class="right">
