@@ -170,7 +170,7 @@ func testDatabaseUpgradeAndRollback(t *testing.T) {
 
 	c.badLoad.Store(false)
 	must(editor.UpgradeDatabase(ctx, "db.shop", "18", func(string) {
-		c.refuses("is being changed")(nil, c.RemoveServiceAndData(ctx, "db.shop"))
+		c.refuses("is under way")(nil, c.RemoveServiceAndData(ctx, "db.shop"))
 	}))(t)
 	c.expect("18, old rows, data data-2")
 	expectProtected()
