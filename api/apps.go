@@ -26,6 +26,8 @@ type RollbackRequest struct {
 
 	Data app.DataChoice `json:"data,omitempty"` // requires Revision 0; if empty, the volumes are unchanged
 
+	Only []string `json:"only,omitempty"` // as in app.ProjectRollback
+
 	// IfWaiting refuses to restore the data unless an instance still waits for that choice after a failed update. It keeps
 	// outdated advice from undoing a later update.
 	IfWaiting bool `json:"if_waiting,omitempty"`

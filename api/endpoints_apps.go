@@ -333,6 +333,13 @@ var (
 		Summary:  "Move a managed service to another major version. Closing the connection cancels that.",
 		Returns:  "A stream of progress reports. The last line is the result, or an `ErrorBody`.",
 	})
+	ChangeServicePassword = declare[None, DatabaseProgress]("secrets.changeServicePassword", "POST /services/:name/password", Operation{
+		Role:     Editors,
+		Scope:    ByName,
+		Produces: JSONLines,
+		Summary:  "Give a managed service a new password, and restart it and the apps that are bound to it",
+		Returns:  "A stream of progress reports. The last line is the result, or an `ErrorBody`.",
+	})
 	RollBackService = declare[None, DatabaseProgress]("secrets.rollBackService", "POST /services/:name/rollback", Operation{
 		Role:     Editors,
 		Scope:    ByName,

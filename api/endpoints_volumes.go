@@ -13,6 +13,12 @@ var (
 		Summary: "List volumes",
 		Returns: "The volumes, sorted by app, name and index.",
 	}).filtered(visibleVolumes)
+	ListKeptData = declare[None, []app.KeptData]("volumes.listKeptData", "GET /kept-data", Operation{
+		Role:    Viewers,
+		Scope:   ByFilter,
+		Summary: "List the data that has been replaced, and is kept",
+		Returns: "The data, newest first. What imports have replaced is only known for running databases that the caller may enter.",
+	}).filtered(byName(func(k app.KeptData) string { return k.Owner }))
 	ShowVolumeSettings = declare[None, app.VolumeSettings]("volumes.showVolumeSettings", "GET /volume-settings", Operation{
 		Role:    Viewers,
 		Scope:   NoProject,

@@ -2613,6 +2613,24 @@ paths:
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
         default: {$ref: '#/components/responses/Error'}
+  /kept-data:
+    get:
+      tags: [volumes]
+      operationId: listKeptData
+      summary: List the data that has been replaced, and is kept
+      description: For viewers, editors and admins.
+      x-role: viewer
+      security:
+        - token: []
+      responses:
+        "200":
+          description: The data, newest first. What imports have replaced is only known for running databases that the caller may enter.
+          content:
+            application/json:
+              schema: {type: array, items: {$ref: '#/components/schemas/KeptData'}}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
   /volume-settings:
     get:
       tags: [volumes]
@@ -3704,6 +3722,33 @@ paths:
       tags: [secrets]
       operationId: rollBackService
       summary: Return a managed service to the version and the data from before its upgrade
+      description: For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+      parameters:
+        - name: name
+          in: path
+          required: true
+          description: '`NAME.PROJECT`, or `NAME` in the project `default`.'
+          schema: {type: string}
+      responses:
+        "200":
+          description: A stream of progress reports. The last line is the result, or an `ErrorBody`.
+          content:
+            application/x-ndjson:
+              schema: {$ref: '#/components/schemas/DatabaseProgress'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /services/{name}/password:
+    post:
+      tags: [secrets]
+      operationId: changeServicePassword
+      summary: Give a managed service a new password, and restart it and the apps that are bound to it
       description: For editors and admins.
       x-role: editor
       security:
@@ -7946,6 +7991,9 @@ components:
         variable:
           description: the variable with a managed database's URL.
           type: string
+        heir:
+          description: '`heir` is the database that has taken over `variable` from one that was unbound, if any. It also keeps its own variable.'
+          type: string
     Brain:
       description: A Brain is the leader's view of a brain in the cluster.
       type: object
@@ -8956,6 +9004,9 @@ components:
         major:
           description: the engine's major version, such as 18 or 11.8; empty if it's unknown.
           type: string
+        variant:
+          description: '`variant` is the system that the image is built on, such as Alpine or Debian 13, if the order of text in indexes depends on that. It''s empty if it''s unknown.'
+          type: string
         state:
           description: ready, starting, unready, upgrading, stopped or failing.
           type: string
@@ -8967,6 +9018,32 @@ components:
           description: the sorted names of the bound apps that don't exist now.
           type: array
           items: {type: string}
+    DatabaseBackup:
+      description: A DatabaseBackup says how to run the data in a backup of a managed database. The server takes its password from the database that the backup is restored to.
+      type: object
+      required: [template, image]
+      properties:
+        template:
+          description: a `DatabaseTemplate.name`.
+          type: string
+        image:
+          description: as in Spec.
+          type: string
+        digest:
+          description: as in Spec.
+          type: string
+        major:
+          description: as in DatabaseVersion.
+          type: string
+        variant:
+          description: as in DatabaseVersion.
+          type: string
+        args:
+          description: '`App.args`, one on each line.'
+          type: string
+        memory_mb:
+          description: 'the limit in MiB; 0: none.'
+          type: integer
     DatabaseImportResult:
       description: A DatabaseImportResult is the last line in the response to an import.
       type: object
@@ -9043,6 +9120,9 @@ components:
           type: string
         major:
           description: the engine's major version, such as 18 or 11.8; empty if it's unknown.
+          type: string
+        variant:
+          description: '`variant` is the system that the image is built on, such as Alpine or Debian 13, if the order of text in indexes depends on that. It''s empty if it''s unknown.'
           type: string
     Declared:
       description: Declared records what an app's source said at the last deploy. Wherever the app differs from the record, somebody has changed it by hand. The record is only used for comparisons, and its secrets are hidden like the app's. Copies of an app share the record, so it must not be modified.
@@ -10876,6 +10956,10 @@ components:
         irreplaceable:
           description: '`irreplaceable` is set by the brain for a stopped container of an old revision whose successor fits on no cell.'
           type: boolean
+        crashing_since:
+          description: the first of `crashes`; zero if there are none, or the cell is older.
+          type: string
+          format: date-time
         recent_failures:
           description: unlike `crashes`, only reset after an hour.
           $ref: '#/components/schemas/RecentFailures'
@@ -11088,6 +11172,49 @@ components:
         brain:
           description: the token is for a brain.
           type: boolean
+    KeptData:
+      description: KeptData is data that no app uses any more. It stays until a user deletes it.
+      type: object
+      required: [name, owner, from, origin, way_back, delete]
+      properties:
+        name:
+          description: of the volume, the snapshot, or the database in its server.
+          type: string
+        owner:
+          description: a unique name in the project that it belongs to.
+          type: string
+        from:
+          description: the volume or the database whose data it was.
+          type: string
+        origin:
+          description: what has replaced it.
+          $ref: '#/components/schemas/KeptOrigin'
+        at:
+          description: when it was replaced; zero if that is unknown.
+          type: string
+          format: date-time
+        bytes:
+          description: 0 if unknown, as for a snapshot, which shares its blocks.
+          type: integer
+          format: int64
+        way_back:
+          description: it has no command if there is none, and its effect is then a sentence of advice.
+          $ref: '#/components/schemas/Remedy'
+        delete:
+          description: the command that deletes it for good.
+          $ref: '#/components/schemas/Remedy'
+    KeptOrigin:
+      description: |-
+        A KeptOrigin says what has replaced KeptData.
+
+        - `restore`: of a backup, or the import of an archive.
+        - `upgrade`: or another change of a database's version.
+        - `import`: of a dump.
+        - `rollback`: to a snapshot.
+        - `failover`: or the restore of a lost volume that has turned up again.
+        - `removal`: of its app.
+      type: string
+      enum: [restore, upgrade, import, rollback, failover, removal]
     Keyring:
       description: A Keyring has the encryption keys for gossip (AES-256). The first key encrypts; all keys decrypt.
       type: object
@@ -12339,6 +12466,7 @@ components:
         - `restore`: from a backup or a snapshot, or of what a restore has replaced.
         - `import`
         - `upgrade`: of a database, or its way back.
+        - `rotation`: of a database's password.
         - `backup`
         - `snapshot`
         - `fork`
@@ -12349,7 +12477,7 @@ components:
         - `drill`
         - `maintenance`: checks backups, or changes their passphrase or location.
       type: string
-      enum: [deploy, edit, rollback, update, purge, start, stop, removal, restore, import, upgrade, backup, snapshot, fork, refresh, clone, move, failover, drill, maintenance, ""]
+      enum: [deploy, edit, rollback, update, purge, start, stop, removal, restore, import, upgrade, rotation, backup, snapshot, fork, refresh, clone, move, failover, drill, maintenance, ""]
     OperationState:
       description: |-
         OperationState is the state of an Operation.
@@ -12928,6 +13056,10 @@ components:
         restore_data:
           description: also roll the volumes back to their snapshots.
           type: boolean
+        only:
+          description: '`only` has the unique names of the apps or the volumes whose data goes back. Without it, `restore_data` is refused unless all data can.'
+          type: array
+          items: {type: string}
     ProjectSummary:
       description: A ProjectSummary has what a list of projects shows besides the state of their apps.
       type: object
@@ -12943,6 +13075,10 @@ components:
           description: the newest release, whatever its result; nil if there is none.
           $ref: '#/components/schemas/ReleaseSummary'
         protection: {$ref: '#/components/schemas/Protection'}
+        failing:
+          description: the apps that answer most requests with a status of 500 or above, sorted.
+          type: array
+          items: {type: string}
     ProjectVariables:
       description: ProjectVariables are the values that deploys of a project can use. The zero value has none. Methods never change the maps.
       type: object
@@ -13247,6 +13383,9 @@ components:
         trigger:
           description: how the deploy was started.
           $ref: '#/components/schemas/ReleaseTrigger'
+        project_removed:
+          description: its project has been removed since, so a failure needs no attention.
+          type: boolean
         user:
           description: the user whose rights the deploy has.
           type: string
@@ -13878,6 +14017,10 @@ components:
         data:
           description: requires `revision` 0; if empty, the volumes are unchanged.
           $ref: '#/components/schemas/DataChoice'
+        only:
+          description: as in ProjectRollback.
+          type: array
+          items: {type: string}
         if_waiting:
           description: '`if_waiting` refuses to restore the data unless an instance still waits for that choice after a failed update. It keeps outdated advice from undoing a later update.'
           type: boolean
@@ -14631,6 +14774,12 @@ components:
           type: string
         name:
           description: the name under which the app finds the service; defaults to the service's name.
+          type: string
+        variable:
+          description: '`variable` gets the URL of a managed database. The brain sets it when a user changes the app''s bindings. Until then, it follows from their order.'
+          type: string
+        alias:
+          description: another variable with that URL, which an unbound database has left to this one.
           type: string
     ServiceNames:
       description: ServiceNames holds the additional information that name servers need for a Compose service.
@@ -15876,6 +16025,9 @@ components:
         rights:
           description: '`rights` is a digest of the grant with which a directory was mounted. It is empty if the backup didn''t record that.'
           type: string
+        database:
+          description: set if the volume was the current one of a managed database.
+          $ref: '#/components/schemas/DatabaseBackup'
         archive_bytes:
           description: size of an archive.
           type: integer
@@ -16185,6 +16337,15 @@ components:
         delete_current:
           description: '`delete_current` deletes the replaced volumes with their snapshots. By default, the volumes are kept under other names.'
           type: boolean
+    VolumeRole:
+      description: |-
+        A VolumeRole says what the data in a volume is for. Backups, restores, snapshots and commands that take an app's name only mean the current volumes.
+
+        - `current`: its app has this data, or gets it when it's started or created again.
+        - `filling`: an upgrade is writing to it, so the data is incomplete.
+        - `kept`: other data has taken its place.
+      type: string
+      enum: [current, filling, kept]
     VolumeSettings:
       description: VolumeSettings say how named volumes are protected and limited. Settings can be made for the cluster, a project, an app and a single volume. For every field, the most specific value that is set applies.
       type: object
@@ -16334,6 +16495,9 @@ components:
           type: array
           items: {type: string}
         state: {$ref: '#/components/schemas/VolumeState'}
+        role:
+          description: what its data is for.
+          $ref: '#/components/schemas/VolumeRole'
         bytes:
           description: '0: unknown.'
           type: integer

@@ -12,6 +12,8 @@ type ProjectSummary struct {
 	Parent     string          `json:"parent,omitempty"`  // set if the project is a fork
 	Release    *ReleaseSummary `json:"release,omitempty"` // the newest release, whatever its result; nil if there is none
 	Protection Protection      `json:"protection"`
+
+	Failing []string `json:"failing,omitempty"` // the apps that answer most requests with a status of 500 or above, sorted
 }
 
 // A ReleaseSummary identifies a release, and gives its result.

@@ -44,4 +44,7 @@ type BindingResult struct {
 	Deferred bool   `json:"deferred,omitempty"` // the app doesn't exist, so the change applies when it's created
 	Changed  bool   `json:"changed,omitempty"`  // a rollout of the app has begun
 	Variable string `json:"variable,omitempty"` // the variable with a managed database's URL
+
+	// Heir is the database that has taken over Variable from one that was unbound, if any. It also keeps its own variable.
+	Heir string `json:"heir,omitempty"`
 }

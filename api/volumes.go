@@ -89,6 +89,8 @@ type VolumeRestoreRequest struct {
 	// DeleteCurrent deletes the replaced volumes with their snapshots. By default, the volumes are kept under other
 	// names.
 	DeleteCurrent bool `json:"delete_current,omitempty"`
+
+	Targets map[string]app.VolumeKey `json:"-"` // set by the brain: the volumes of databases, by the names of their backups
 }
 
 // VolumeUndoRequest asks to put back a volume that a restore has replaced.

@@ -220,7 +220,7 @@ func PlanLostVolumes(volumes []VolumeStatus, backups []VolumeBackup, cells []Cel
 		l := LostVolume{Volume: v}
 		i := slices.IndexFunc(backups, func(b VolumeBackup) bool { return b.Problem == "" && b.Volume == v.VolumeKey })
 		switch {
-		case i < 0 && v.IsSetAside(): // backups leave it out
+		case i < 0 && !v.IsCurrent(): // backups leave it out
 			continue
 		case slices.ContainsFunc(v.CopyStatus, func(c CopyStatus) bool { return !c.CurrentAt.IsZero() && target[c.Cell] == c.Cell }):
 			l.Problem = "it has a copy, so fail over to that"
@@ -239,6 +239,34 @@ func PlanLostVolumes(volumes []VolumeStatus, backups []VolumeBackup, cells []Cel
 	}
 
 	return all
+}
+
+// UnusedBackups returns the newest backup of each volume that the brain doesn't know, as after its state was restored from an older
+// backup. It leaves out the versions of a database from before the backup of its current volume. backups must have those of each
+// source newest first.
+func UnusedBackups(volumes []VolumeStatus, backups []VolumeBackup) (unused []VolumeBackup) {
+	newest := map[string]time.Time{} // by database
+	for _, b := range backups {
+		if b.Database.Template != "" && b.At.After(newest[b.Volume.App]) {
+			newest[b.Volume.App] = b.At
+		}
+	}
+
+	seen := map[VolumeKey]bool{}
+	for _, b := range backups {
+		if b.Problem != "" || !b.Volume.IsValid() || seen[b.Volume] {
+			continue
+		}
+		seen[b.Volume] = true
+
+		i := slices.IndexFunc(volumes, func(v VolumeStatus) bool { return v.Is(b.Volume) && v.State != VolumeSpare })
+		isNewestOfDatabase := b.Database.Template != "" && b.At.Equal(newest[b.Volume.App])
+		isSuperseded := b.Database.Template != "" && !isNewestOfDatabase
+		if (i < 0 && !isSuperseded) || (i >= 0 && isNewestOfDatabase && !volumes[i].IsCurrent()) {
+			unused = append(unused, b)
+		}
+	}
+	return unused
 }
 
 // ReplaceBackupPlan returns the plan to store when who asks to replace old with next. An empty Cron means no plan.

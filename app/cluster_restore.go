@@ -79,8 +79,7 @@ func outsideData(apps []App) (all []string) {
 	for _, a := range apps {
 		for _, d := range a.Data(0) {
 			d.Mount.ReadOnly = false // files that an app only reads are missed, too
-			isRuntimeFile := d.Kind == DataHostPath && (IsWithin(d.Path, "/dev") || IsWithin(d.Path, "/run") || IsWithin(d.Path, "/var/run"))
-			if d.Kind != DataVolume && !d.Mount.IsGranted() && d.Writable() && !isRuntimeFile {
+			if d.Kind != DataVolume && !d.Mount.IsGranted() && d.Writable() && !d.IsRuntimeFile() {
 				all = append(all, fmt.Sprintf("%s (%s)", d, a.Name))
 			}
 		}

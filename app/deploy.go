@@ -15,7 +15,10 @@ type Release struct {
 	Project string         `json:"project"` // the only project that the deploy can change
 	Name    string         `json:"name"`    // of the set of apps, and of the app if the source is a Dockerfile or for buildpacks
 	Trigger ReleaseTrigger `json:"trigger"` // how the deploy was started
-	User    string         `json:"user"`    // the user whose rights the deploy has
+
+	ProjectRemoved bool `json:"project_removed,omitempty"` // its project has been removed since, so a failure needs no attention
+
+	User string `json:"user"` // the user whose rights the deploy has
 
 	Number int    `json:"number,omitempty"`  // counts the releases of the project from 1; 0 for a deploy that isn't a release
 	UserID string `json:"user_id,omitempty"` // empty before users had IDs

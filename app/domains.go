@@ -72,3 +72,8 @@ func ValidateDomain(domain string) error {
 	}
 	return nil
 }
+
+// IsServer reports whether a has routes or published ports that its user has asked for, so that even an exit with code 0 is an outage.
+func (a *App) IsServer() bool {
+	return !a.Origin.OneOff && (len(a.Routes) > 0 || len(a.PortRoutes) > 0)
+}

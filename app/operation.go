@@ -68,7 +68,8 @@ const (
 	OperationRemoval     OperationKind = "removal"
 	OperationRestore     OperationKind = "restore" // from a backup or a snapshot, or of what a restore has replaced
 	OperationImport      OperationKind = "import"
-	OperationUpgrade     OperationKind = "upgrade" // of a database, or its way back
+	OperationUpgrade     OperationKind = "upgrade"  // of a database, or its way back
+	OperationRotation    OperationKind = "rotation" // of a database's password
 	OperationBackup      OperationKind = "backup"
 	OperationSnapshot    OperationKind = "snapshot"
 	OperationFork        OperationKind = "fork"

@@ -100,6 +100,9 @@ type ProjectRollback struct {
 	Project     string `json:"project"`                // such as default
 	Release     int    `json:"release,omitempty"`      // a Release.Number; 0: the release before the last change
 	RestoreData bool   `json:"restore_data,omitempty"` // also roll the volumes back to their snapshots
+
+	// Only has the unique names of the apps or the volumes whose data goes back. Without it, RestoreData is refused unless all data can.
+	Only []string `json:"only,omitempty"`
 }
 
 // IsLocal reports whether a client plans such a deploy from its own files, rather than the brain.

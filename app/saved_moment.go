@@ -24,12 +24,29 @@ func ChooseBackups(volumes []VolumeStatus, candidates []VolumeBackup, until time
 	var all []savedState
 	for _, b := range usable {
 		if b.Directory == "" {
-			all = append(all, savedState{b.Volume, SnapshotName(b.At), b.At})
+			all = append(all, savedState{b.standsFor(volumes), SnapshotName(b.At), b.At})
 		}
 	}
 
 	p, err := chooseSavedMoment("backup", volumes, all, until)
 	return p, slices.DeleteFunc(usable, func(b VolumeBackup) bool { return SnapshotName(b.At) != p.Name }), err
+}
+
+// standsFor returns the volume whose past b is. Each version of a database has its own volume, but all are the past of the current one.
+func (b VolumeBackup) standsFor(volumes []VolumeStatus) VolumeKey {
+	var ofApp []VolumeKey
+	for _, v := range volumes {
+		if v.Is(b.Volume) {
+			return b.Volume
+		}
+		if v.App == b.Volume.App && v.IsCurrent() {
+			ofApp = append(ofApp, v.VolumeKey)
+		}
+	}
+	if b.Database.Template == "" || len(ofApp) != 1 {
+		return b.Volume
+	}
+	return ofApp[0]
 }
 
 // ChooseSnapshot is like ChooseBackups, for snapshots. It passes over those that a rollback or a failover has left, so

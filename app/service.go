@@ -49,6 +49,11 @@ type ServiceSpec struct {
 type ServiceBinding struct {
 	Service string `json:"service"`        // name of a service of the app's project
 	Name    string `json:"name,omitempty"` // the name under which the app finds the service; defaults to the service's name
+
+	// Variable gets the URL of a managed database. The brain sets it when a user changes the app's bindings. Until then, it follows from
+	// their order; see App.URLVariables.
+	Variable string `json:"variable,omitempty"`
+	Alias    string `json:"alias,omitempty"` // another variable with that URL, which an unbound database has left to this one
 }
 
 func (b ServiceBinding) String() string {
@@ -98,7 +103,7 @@ func (s *Spec) Unbind(service string) {
 
 // Bind adds a binding, replacing any binding to the same service. The old slice is not modified.
 func (s *Spec) Bind(b ServiceBinding) {
-	if !slices.Contains(s.Services, b) {
+	if !slices.ContainsFunc(s.Services, b.isSame) {
 		s.Unbind(b.Service)
 		s.Services = append(s.Services, b)
 	}
@@ -140,10 +145,18 @@ func (p *problems) services(all []ServiceBinding) {
 			p.add("invalid service name %s: use a-z, 0-9, - and _; the service must be in the app's project", quote(b.Service))
 		case b.Name != "" && !secretName().MatchString(b.Name):
 			p.add("invalid binding name %s: use letters, digits, - and _, at most %d characters", quote(b.Name), MaxNameBytes)
+		case !isURLVariable(b.Variable) || !isURLVariable(b.Alias):
+			p.add("invalid variable in the binding %s: leave it out", quote(b.String()))
 		case slices.ContainsFunc(all[:i], func(o ServiceBinding) bool { return o.Service == b.Service || (b.Name != "" && o.Name == b.Name) }):
 			p.add("the service or the name in %s is listed twice: remove one", quote(b.String()))
 		}
 	}
+}
+
+// isURLVariable reports whether claim can return name.
+func isURLVariable(name string) bool {
+	isOdd := func(r rune) bool { return r != '_' && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && r != '.' }
+	return name == "" || (len(name) <= 16*MaxNameBytes && strings.HasSuffix(name, "_URL") && !strings.ContainsFunc(name, isOdd))
 }
 
 // GUID identifies s in VCAP_SERVICES.
@@ -180,10 +193,10 @@ func (s Service) AllCredentials() map[string]json.RawMessage {
 
 // VCAPServices returns the value of VCAP_SERVICES for a. get looks a service up by name within the project; errors from
 // get are passed on. The error is ErrInvalid if the value is too long for a variable.
-func (a *App) VCAPServices(get func(name string) (ServiceSpec, error)) (string, error) {
+func (a *App) VCAPServices(get ServiceLookup) (string, error) {
 	all := map[string][]any{}
 	project := ProjectOf(a.Name)
-	taken := urlVariables{}
+	taken := fixedVariables(a.Services)
 	for _, b := range a.Services {
 		spec, err := get(b.Service)
 		if err != nil {
@@ -205,6 +218,9 @@ func (a *App) VCAPServices(get func(name string) (ServiceSpec, error)) (string, 
 			entry["plan"] = ServicePlan
 			entry["url_variable"] = variable
 		}
+		if b.Alias != "" {
+			entry["url_alias"] = b.Alias
+		}
 		all[label] = append(all[label], entry)
 	}
 
@@ -218,9 +234,9 @@ func (a *App) VCAPServices(get func(name string) (ServiceSpec, error)) (string, 
 
 // URLVariables returns the variables in which a finds the URLs of its managed databases, by ServiceBinding.Service.
 // get is as for VCAPServices.
-func (a *App) URLVariables(get func(name string) (ServiceSpec, error)) (map[string]string, error) {
+func (a *App) URLVariables(get ServiceLookup) (map[string]string, error) {
 	all := map[string]string{}
-	taken := urlVariables{}
+	taken := fixedVariables(a.Services)
 	for _, b := range a.Services {
 		spec, err := get(b.Service)
 		if err != nil {
@@ -234,9 +250,21 @@ func (a *App) URLVariables(get func(name string) (ServiceSpec, error)) (map[stri
 // urlVariables is the set of variables that an app's earlier bindings have.
 type urlVariables map[string]bool
 
+func fixedVariables(bindings []ServiceBinding) urlVariables {
+	taken := urlVariables{}
+	for _, b := range bindings {
+		taken[b.Variable] = true
+		taken[b.Alias] = true
+	}
+	return taken
+}
+
 // claim returns the variable of the next binding, or "" if its service isn't managed. A new binding never takes a
 // variable away from an earlier one, and gets NAME_URL instead.
 func (taken urlVariables) claim(b ServiceBinding, s ServiceSpec) string {
+	if b.Variable != "" {
+		return b.Variable
+	}
 	if s.URLVariable == "" {
 		var uri string
 		if json.Unmarshal(s.Credentials["uri"], &uri) == nil && vcap.RailsURL(uri) != "" {

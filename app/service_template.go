@@ -19,6 +19,23 @@ type DatabaseVersion struct {
 	Volume string `json:"volume"`          // Volume.Source in the service's app
 	Image  string `json:"image"`           // as in Spec
 	Major  string `json:"major,omitempty"` // the engine's major version, such as 18 or 11.8; empty if it's unknown
+
+	// Variant is the system that the image is built on, such as Alpine or Debian 13, if the order of text in indexes depends on that.
+	// It's empty if it's unknown.
+	Variant string `json:"variant,omitempty"`
+}
+
+// A DatabaseBackup says how to run the data in a backup of a managed database. The server takes its password from the database that
+// the backup is restored to.
+type DatabaseBackup struct {
+	Template string `json:"template"`          // a DatabaseTemplate.Name
+	Image    string `json:"image"`             // as in Spec
+	Digest   string `json:"digest,omitempty"`  // as in Spec
+	Major    string `json:"major,omitempty"`   // as in DatabaseVersion
+	Variant  string `json:"variant,omitempty"` // as in DatabaseVersion
+
+	Args     string `json:"args,omitempty" secret:"value"` // Spec.Args, one on each line
+	MemoryMB int    `json:"memory_mb,omitempty"`           // the limit in MiB; 0: none
 }
 
 // Key returns the volume of v in the service with a unique name.

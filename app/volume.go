@@ -314,6 +314,7 @@ type VolumeStatus struct {
 	StoredVolume
 	Apps            []string    `json:"apps,omitempty"` // the names of the apps and tasks that have the volume
 	State           VolumeState `json:"state"`
+	Role            VolumeRole  `json:"role,omitempty"`      // what its data is for
 	Bytes           int64       `json:"bytes"`               // 0: unknown
 	CellUnavailable bool        `json:"away,omitempty"`      // the volume's cell doesn't respond
 	Dir             string      `json:"folder,omitempty"`    // the volume's path, relative to the cell's data directory

@@ -45,6 +45,8 @@ type VolumeBackup struct {
 	// Rights is a digest of the grant with which a directory was mounted. It is empty if the backup didn't record that.
 	Rights string `json:"rights,omitempty"`
 
+	Database DatabaseBackup `json:"database,omitzero"` // set if the volume was the current one of a managed database
+
 	ArchiveBytes int64  `json:"archive_bytes,omitempty"` // size of an archive
 	SHA256       string `json:"sha256,omitempty"`        // of an archive, in hexadecimal
 

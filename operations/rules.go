@@ -73,6 +73,7 @@ var claims = map[app.OperationKind]Claim{
 	app.OperationRestore:     Data,
 	app.OperationImport:      Data,
 	app.OperationUpgrade:     Data,
+	app.OperationRotation:    Data,
 	app.OperationSnapshot:    Capture,
 	app.OperationBackup:      Copy, // until it has called ClaimMoment
 	app.OperationFork:        Copy,

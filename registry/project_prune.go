@@ -125,3 +125,20 @@ func (r *Registry) abandonPushes(project string, age time.Duration) {
 		release()
 	}
 }
+
+// PruneBuilt deletes the unused images that were built for a project's services, and those with the given digests. Images that were
+// pushed stay, because they may exist nowhere else.
+func (r *Registry) PruneBuilt(ctx context.Context, project string, digests []string) (app.PruneResult, error) {
+	digests = slices.Clone(digests)
+	for _, t := range r.tags.All() {
+		if t.Project == project && t.By != "" {
+			digests = append(digests, t.Digest)
+		}
+	}
+	if len(digests) == 0 { // a collection holds up pushes
+		return app.PruneResult{}, nil
+	}
+
+	isBuilt := func(s *imageInfo) bool { return s.isPart || slices.Contains(digests, s.Digest) }
+	return r.PruneProject(ctx, project, PruneOptions{IncludePushed: true, only: isBuilt})
+}

@@ -125,7 +125,7 @@ func (s *Scheduler) newRevision(now, a app.App, o app.RolloutOptions, cause stri
 	r.App.Rollout = nil
 	return a, app.StoreChange{
 		PutRevisions:    []app.Revision{r},
-		DeleteRevisions: s.unneededRevisions(revisions, now.Revision, a.Rollout.From),
+		DeleteRevisions: s.unneededRevisions(revisions, maxRevisions, now.Revision, a.Rollout.From),
 	}, nil
 }
 
@@ -165,7 +165,7 @@ func lastGoodRevision(now app.App) uint64 {
 }
 
 // unneededRevisions returns the revisions that are neither in use nor among the newest.
-func (s *Scheduler) unneededRevisions(newestFirst []app.Revision, current, from uint64) []app.RevisionKey {
+func (s *Scheduler) unneededRevisions(newestFirst []app.Revision, newest int, current, from uint64) []app.RevisionKey {
 	used := map[uint64]bool{current: true, from: true}
 	s.mu.Lock()
 	for p := range s.placementsOf(newestFirst[0].App.Name) {
@@ -175,7 +175,7 @@ func (s *Scheduler) unneededRevisions(newestFirst []app.Revision, current, from 
 
 	var keys []app.RevisionKey
 	for i, r := range newestFirst {
-		if i >= maxRevisions && !used[r.App.Revision] {
+		if i >= newest && !used[r.App.Revision] {
 			keys = append(keys, app.RevisionKey{App: r.App.Name, Number: r.App.Revision})
 		}
 	}

@@ -44,7 +44,16 @@ func (s *Scheduler) Rollback(ctx context.Context, name string, revision uint64) 
 			return now, app.StoreChange{}, err
 		}
 
-		if converted := s.WithConversions(to); !converted.Spec.Equal(to.Spec) { // which takes a revision of its own
+		bound := s.WithDatabasesOf(now, to)
+		if to.Revision == lastGoodRevision(now) { // a rollout that hasn't ended is called off as a whole
+			bound = to
+		}
+		if bound.Spec.Equal(now.Spec) && !to.Spec.Equal(now.Spec) {
+			return now, app.StoreChange{}, app.Invalid("revision %d of %s only differs in its databases or their passwords, which a rollback "+
+				"leaves alone: name an earlier revision, or change its databases with 'ltc service bind %[2]s DATABASE'", to.Revision, name)
+		}
+
+		if converted := s.WithConversions(bound); !converted.Spec.Equal(to.Spec) { // which takes a revision of its own
 			if converted.Spec.Equal(now.Spec) {
 				return now, app.StoreChange{}, app.Invalid("revision %d of %s only differs in mounts that have been converted since: "+
 					"name an earlier revision, or let 'ltc compose up -d --directories mount' show the way back", to.Revision, name)

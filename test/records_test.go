@@ -201,7 +201,8 @@ var allRights = map[string]string{
 	"leader/forks/remove.go": "an accepted removal is finished, also if its user leaves",
 	"leader/forks/serve.go":  "cleans up after forks that have failed",
 
-	"leader/forks/operations.go": "it only reads whether a fork has an error",
+	"leader/databases/password.go": "a database that has its new password must not be left with apps that lack it",
+	"leader/forks/operations.go":   "it only reads whether a fork has an error",
 
 	"leader/drills/drills.go":   "it lists all drills for alerts, which are filtered by project",
 	"leader/drills/run.go":      "a drill that only admins can change belongs to the cluster, like their backup plans",

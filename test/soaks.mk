@@ -46,8 +46,8 @@ chaos: test-integration-deps build ## random faults on BRAINS (default 3) brains
 
 .PHONY: sequences
 sequences: $(if $(LATTICE),,build) build/sequences.test ## random sequences of deploys and faults for MINUTES (default 10), with SEED, on the binary LATTICE
-	@tool/apt-install btrfs-progs restic git openssh-client nftables iproute2 procps
-	@$(SEQUENCES) -test.run '^TestSequences$$' -minutes $(MINUTES) -lattice '$(abspath $(LATTICE))' -replay '$(REPLAY)' \
+	@tool/apt-install btrfs-progs restic git openssh-client nftables iproute2 procps postgresql busybox-static
+	@$(SEQUENCES) -test.run '^Test(Postgres)?Sequences$$' -minutes $(MINUTES) -lattice '$(abspath $(LATTICE))' -replay '$(REPLAY)' \
 	  $(addprefix -seed ,$(SEED)) $(addprefix -workers ,$(WORKERS)) $(addprefix -shrink ,$(SHRINK)) $(if $(TRACE),-trace)
 
 .PHONY: simulate

@@ -63,6 +63,16 @@ func (c *Client) RollBackDatabase(ctx context.Context, name string, step func(st
 	return changeVersion(ctx, c, api.RollBackService.At(name), nil, step)
 }
 
+// ChangeDatabasePassword gives a managed database a new password, and returns when its apps run with that.
+func (c *Client) ChangeDatabasePassword(ctx context.Context, name string, step func(string)) (app.Database, error) {
+	return changeVersion(ctx, c, api.ChangeServicePassword.At(name), nil, step)
+}
+
+// KeptData returns the data that has been replaced and is kept, newest first.
+func (c *Client) KeptData(ctx context.Context) ([]app.KeptData, error) {
+	return call(ctx, c, api.ListKeptData, nil)
+}
+
 func changeVersion[In any](
 	ctx context.Context, c *Client, e api.Endpoint[In, api.DatabaseProgress], in In, step func(string),
 ) (result app.Database, err error) {

@@ -30,6 +30,6 @@ func (c *Client) RemoveSnapshot(ctx context.Context, id, snapshot string) error 
 
 // RollbackData returns an app to the version before the last update, and treats the volumes as data specifies. The call
 // has no timeout other than ctx, because instances may have to stop first.
-func (c *Client) RollbackData(ctx context.Context, name string, data app.DataChoice) (a app.App, err error) {
-	return callSlow(ctx, c, api.RollBackApp.At(name), api.RollbackRequest{Data: data})
+func (c *Client) RollbackData(ctx context.Context, name string, data app.DataChoice, only ...string) (a app.App, err error) {
+	return callSlow(ctx, c, api.RollBackApp.At(name), api.RollbackRequest{Data: data, Only: only})
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -131,15 +132,56 @@ func (s *server) restoreVolume(c *gin.Context, r api.VolumeRestoreRequest) (w wo
 
 	w.Spec = describeRestore(all, r)
 	w.run = copyJob(s, func(ctx context.Context, progress func(app.VolumeProgress)) (app.VolumeProgress, error) {
-		return s.cfg.Backups.Restore(ctx, all, r, progress)
+		return s.restoreAndCheck(ctx, all, r, s.appCheck(c), progress)
 	})
 	return w, nil
+}
+
+// restoreAndCheck carries out a valid request. Lost volumes come back one at a time, so their apps can't be checked yet.
+func (s *server) restoreAndCheck(
+	ctx context.Context, all []app.VolumeBackup, r api.VolumeRestoreRequest, check AppCheck, progress func(app.VolumeProgress),
+) (result app.VolumeProgress, err error) {
+	restore := func(targets map[string]app.VolumeKey) (err error) {
+		r.Targets = targets
+		result, err = s.cfg.Backups.Restore(ctx, all, r, progress)
+		return err
+	}
+
+	if r.OnlyLost || r.Volume != "" {
+		err = restore(nil)
+	} else {
+		err = s.cfg.Databases.Restore(ctx, all, check, restore)
+	}
+	if err != nil || r.OnlyLost {
+		return result, err
+	}
+
+	var keys []app.VolumeKey
+	for _, b := range all {
+		keys = append(keys, cmp.Or(r.Targets[b.Name], b.Volume))
+	}
+	if as, err := app.ParseVolumeKey(r.Volume); err == nil {
+		keys = []app.VolumeKey{as}
+	}
+	return result, s.cfg.CheckRestored(ctx, keys)
 }
 
 func (s *server) undoRestore(c *gin.Context, r api.VolumeUndoRequest) (w work[app.VolumeProgress], err error) {
 	w.Spec = s.onVolumes(app.OperationRestore, append([]string{c.Param("id")}, r.With...)...)
 	w.run = copyJob(s, func(ctx context.Context, _ func(app.VolumeProgress)) (app.VolumeProgress, error) {
-		return s.cfg.Backups.UndoRestore(ctx, append([]string{c.Param("id")}, r.With...))
+		ids := append([]string{c.Param("id")}, r.With...)
+		result, err := s.cfg.Backups.UndoRestore(ctx, ids)
+		if err != nil {
+			return result, err
+		}
+
+		var keys []app.VolumeKey
+		for _, v := range s.cfg.Volumes.List() {
+			if slices.Contains(ids, v.ID) {
+				keys = append(keys, v.VolumeKey)
+			}
+		}
+		return result, s.cfg.CheckRestored(ctx, keys)
 	})
 	return w, nil
 }

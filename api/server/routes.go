@@ -116,6 +116,7 @@ func (s *server) routes() []route {
 		noBodies(api.RemoveRegistry, s.removeRegistry),
 
 		outOnly(api.ListVolumes, s.listVolumes),
+		outOnly(api.ListKeptData, s.listKeptData),
 		outOnly(api.ShowVolumeSettings, s.showVolumeSettings),
 		inOnly(api.ChangeVolumeSettings, s.changeVolumeSettings),
 		noBodies(api.RemoveVolume, s.removeVolume),
@@ -157,6 +158,7 @@ func (s *server) routes() []route {
 		inOut(api.CreateService, s.createDatabase),
 		longRunning(api.UpgradeService, s.upgradeDatabase),
 		longRunning(api.RollBackService, s.rollBackDatabase),
+		longRunning(api.ChangeServicePassword, s.changeDatabasePassword),
 		longRunning(api.ImportDatabase, s.importDatabase),
 		inOut(api.BindService, s.bindService),
 		outOnly(api.UnbindService, s.unbindService),

@@ -83,6 +83,9 @@ type Config struct {
 	VolumeFailovers VolumeFailovers
 	Backups         Backups
 
+	// CheckRestored returns an error unless the apps work on volumes that have just got other data. ctx has an operation.
+	CheckRestored func(ctx context.Context, volumes []app.VolumeKey) error
+
 	// Registry, if set, serves the brain's image registry at /v2/. The handler authenticates callers itself.
 	Registry http.Handler
 

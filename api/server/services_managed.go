@@ -30,8 +30,9 @@ type Databases interface {
 	// Server returns nil unless there is such a managed database.
 	Server(name string) *app.Database
 
-	// Remember binds future apps called client to a managed database. A nil bindingName ends that.
-	Remember(service, client string, bindingName *string) (wasBound bool, err error)
+	// Remember gives future apps with the name of a the bindings that a has, as far as they were remembered before, and its binding
+	// to the database added, which may be empty.
+	Remember(a app.App, added string) error
 
 	// WithBindings returns a new app with the bindings that are remembered for it.
 	WithBindings(a app.App) app.App
@@ -41,6 +42,16 @@ type Databases interface {
 
 	// RollBack returns to the image and the volume that were last replaced, and keeps the current ones.
 	RollBack(ctx context.Context, name string, step func(string)) error
+
+	// ChangePassword gives a database a new password, and returns when its apps run with that.
+	ChangePassword(ctx context.Context, name string, step func(string)) error
+
+	// Restore calls restore with the volumes that the backups of managed databases go to, by the names of those backups. Afterwards, each
+	// database exists, and runs a version that can read its backup.
+	Restore(ctx context.Context, backups []app.VolumeBackup, check AppCheck, restore func(targets map[string]app.VolumeKey) error) error
+
+	// KeptData returns the kept data of all volumes, and of the databases that the principal of ctx may enter.
+	KeptData(ctx context.Context) []app.KeptData
 
 	// Import replaces the data in any app with a known engine, and returns the name under which the server keeps the old data. ctx has
 	// an operation that claims late. An error says what has become of the data. A read from dump may outlast the call.
@@ -86,6 +97,22 @@ func (s *server) rollBackDatabase(c *gin.Context, _ api.None) (w work[api.Databa
 	return w, nil
 }
 
+func (s *server) changeDatabasePassword(c *gin.Context, _ api.None) (w work[api.DatabaseProgress], err error) {
+	w.Spec = OnDatabase(c.Param("name"))
+	w.Kind = app.OperationRotation
+	w.Subject = "the password of " + c.Param("name")
+	w.run = s.versionJob(c, s.cfg.Databases.ChangePassword)
+	return w, nil
+}
+
+func (s *server) listKeptData(c *gin.Context) ([]app.KeptData, error) {
+	all := append([]app.KeptData{}, s.cfg.Databases.KeptData(c.Request.Context())...)
+	slices.SortFunc(all, func(a, b app.KeptData) int {
+		return cmp.Or(b.At.Compare(a.At), cmp.Compare(a.From+a.Name, b.From+b.Name))
+	})
+	return all, nil
+}
+
 func (s *server) versionJob(c *gin.Context, change func(context.Context, string, func(string)) error) job[api.DatabaseProgress] {
 	return func(ctx context.Context, progress func(api.DatabaseProgress)) (api.DatabaseProgress, error) {
 		err := change(ctx, c.Param("name"), func(step string) { progress(api.DatabaseProgress{Step: step}) })
@@ -94,64 +121,79 @@ func (s *server) versionJob(c *gin.Context, change func(context.Context, string,
 }
 
 func (s *server) bindService(c *gin.Context, r api.BindingRequest) (api.BindingResult, error) {
-	return s.setBinding(c, &r.Name)
-}
-
-func (s *server) unbindService(c *gin.Context) (api.BindingResult, error) {
-	return s.setBinding(c, nil)
-}
-
-// setBinding binds an app under a name, which may be empty. Nil unbinds it.
-func (s *server) setBinding(c *gin.Context, as *string) (result api.BindingResult, err error) {
-	name := c.Param("name")
-	binding := app.ServiceBinding{Service: c.Param("service"), Name: *cmp.Or(as, new(""))}
-	if err := binding.Validate(name); err != nil {
+	binding := app.ServiceBinding{Service: c.Param("service"), Name: r.Name}
+	now, result, err := s.bindingsOf(c.Param("name"), binding)
+	if err != nil {
 		return result, err
 	}
-	service, err := s.findService(app.JoinName(binding.Service, app.ProjectOf(name)))
+	service, err := s.findService(app.JoinName(binding.Service, app.ProjectOf(now.Name)))
+	if err != nil {
+		return result, err
+	}
+	if result.Deferred && service.Template == "" {
+		return result, fmt.Errorf("app %q %w", now.Name, app.ErrNotFound)
+	}
+
+	next, err := now.WithBinding(binding, s.servicesOf(now))
+	if err != nil {
+		return result, err
+	}
+	variables, err := next.URLVariables(s.servicesOf(now))
 	if err != nil {
 		return result, err
 	}
 
-	now, _ := s.cfg.Apps.Status(name) // it need not exist
-	next := now.App
-	next.Name = name
-	wasBound := slices.Contains(next.BoundServices(), service.Name)
-	if as == nil {
-		next.Unbind(binding.Service)
-	} else {
-		next.Bind(binding)
+	result.Variable = variables[binding.Service]
+	result.Changed = !result.Deferred && !slices.Equal(next.Services, now.Services)
+	return result, s.saveBindings(c, next, result, service.Name)
+}
+
+func (s *server) unbindService(c *gin.Context) (api.BindingResult, error) {
+	binding := app.ServiceBinding{Service: c.Param("service")}
+	now, result, err := s.bindingsOf(c.Param("name"), binding)
+	if err != nil {
+		return result, err
 	}
 
-	result.Deferred = now.App.Image == ""
-	result.Changed = !result.Deferred && !slices.Equal(next.Services, now.App.Services)
-	if result.Deferred && service.Template == "" {
-		return result, fmt.Errorf("app %q %w", name, app.ErrNotFound)
+	next, heir, err := now.WithoutBinding(binding.Service, s.servicesOf(now))
+	if err != nil {
+		return result, err
 	}
+	if len(next.Services) == len(now.Services) {
+		return result, fmt.Errorf("binding of %s to %s %w", now.Name, binding.Service, app.ErrNotFound)
+	}
+
+	result.Changed = !result.Deferred
+	result.Heir = heir.Service
+	result.Variable = heir.Alias
+	return result, s.saveBindings(c, next, result, "")
+}
+
+// bindingsOf returns an app whose binding is to be changed. One that doesn't exist only has a name, and the bindings that await it.
+func (s *server) bindingsOf(name string, changed app.ServiceBinding) (app.App, api.BindingResult, error) {
+	if err := changed.Validate(name); err != nil {
+		return app.App{}, api.BindingResult{}, err
+	}
+	if now, err := s.cfg.Apps.Status(name); err == nil && now.App.Image != "" {
+		return now.App, api.BindingResult{}, nil
+	}
+	return s.cfg.Databases.WithBindings(app.App{Name: name}), api.BindingResult{Deferred: true}, nil
+}
+
+// servicesOf finds the services in the project of a. A database that was removed keeps its bindings, so it's no error.
+func (s *server) servicesOf(a app.App) app.ServiceLookup {
+	return func(short string) (app.ServiceSpec, error) {
+		bound, _ := s.findService(app.JoinName(short, app.ProjectOf(a.Name)))
+		return bound.ServiceSpec, nil
+	}
+}
+
+// saveBindings stores the bindings of next, of which added may be a new one.
+func (s *server) saveBindings(c *gin.Context, next app.App, result api.BindingResult, added string) error {
 	if result.Changed {
 		if _, err := s.updateApp(c, api.UpdateRequest{App: next}); err != nil {
-			return result, err
+			return err
 		}
 	}
-
-	wasRemembered := false
-	if service.Template != "" {
-		if wasRemembered, err = s.cfg.Databases.Remember(service.Name, name, as); err != nil {
-			return result, err
-		}
-	}
-	if as == nil && !wasBound && !wasRemembered {
-		return result, fmt.Errorf("binding of %s to %s %w", name, binding.Service, app.ErrNotFound)
-	}
-
-	if result.Deferred {
-		next.Services = nil
-		next = s.cfg.Databases.WithBindings(next)
-	}
-	variables, err := next.URLVariables(func(short string) (app.ServiceSpec, error) {
-		bound, err := s.findService(app.JoinName(short, app.ProjectOf(name)))
-		return bound.ServiceSpec, err
-	})
-	result.Variable = variables[binding.Service]
-	return result, err
+	return s.cfg.Databases.Remember(next, added)
 }

@@ -20,7 +20,7 @@ type Snapshots interface {
 	RemoveSnapshot(ctx context.Context, id, snapshot string) error
 
 	// RestoreData and KeepData carry out an app.DataChoice for an app.
-	RestoreData(ctx context.Context, name string, may func(owner string) bool) (app.App, error)
+	RestoreData(ctx context.Context, name string, only []string, may func(owner string) bool) (app.App, error)
 	KeepData(ctx context.Context, name string) (app.App, error)
 }
 
@@ -40,7 +40,17 @@ func volumeSet(c *gin.Context, r api.SnapshotRequest) []string {
 func (s *server) rollBackVolume(c *gin.Context, r api.SnapshotRequest) (w work[app.SnapshotSet], err error) {
 	w.Spec = s.onVolumes(app.OperationRestore, volumeSet(c, r)...)
 	w.run = func(ctx context.Context, _ func(app.SnapshotSet)) (app.SnapshotSet, error) {
-		return s.cfg.Snapshots.RollBackVolumes(ctx, volumeSet(c, r), c.Param("snapshot"), callerOf(c).Sees)
+		set, err := s.cfg.Snapshots.RollBackVolumes(ctx, volumeSet(c, r), c.Param("snapshot"), callerOf(c).Sees)
+		if err != nil {
+			return set, err
+		}
+
+		var keys []app.VolumeKey
+		for _, name := range set.Volumes {
+			key, _ := app.ParseVolumeKey(name) // it's the brain's own
+			keys = append(keys, key)
+		}
+		return set, s.cfg.CheckRestored(ctx, keys)
 	}
 	return w, nil
 }
@@ -87,5 +97,5 @@ func (s *server) rollBackData(c *gin.Context, r api.RollbackRequest) (app.App, e
 			return app.App{}, err
 		}
 	}
-	return s.cfg.Snapshots.RestoreData(ctx, name, callerOf(c).Sees)
+	return s.cfg.Snapshots.RestoreData(ctx, name, r.Only, callerOf(c).Sees)
 }

@@ -15,6 +15,7 @@ const DatabaseVariable = "DATABASE_URL"
 type entry struct {
 	Credentials map[string]any
 	URLVariable string `json:"url_variable"` // only managed databases have it
+	URLAlias    string `json:"url_alias"`    // a second variable, if any
 }
 
 func (e entry) uri() string {
@@ -40,7 +41,7 @@ func entries(vcapServices string) (all []entry) {
 // PostgreSQL or MySQL URL, or else "". Services that have another variable don't count.
 func DatabaseURL(vcapServices string) string {
 	for _, e := range entries(vcapServices) {
-		if url := RailsURL(e.uri()); url != "" && (e.URLVariable == "" || e.URLVariable == DatabaseVariable) {
+		if url := RailsURL(e.uri()); url != "" && (e.URLVariable == "" || e.URLVariable == DatabaseVariable || e.URLAlias == DatabaseVariable) {
 			return url
 		}
 	}
@@ -60,8 +61,10 @@ func RailsURL(uri string) string {
 // URLVariables returns the URLs of the managed databases in a value of VCAP_SERVICES, as NAME=value.
 func URLVariables(vcapServices string) (env []string) {
 	for _, e := range entries(vcapServices) {
-		if e.URLVariable != "" && e.uri() != "" {
-			env = append(env, e.URLVariable+"="+e.uri())
+		for _, name := range []string{e.URLVariable, e.URLAlias} {
+			if name != "" && e.uri() != "" {
+				env = append(env, name+"="+e.uri())
+			}
 		}
 	}
 	return env

@@ -3,6 +3,7 @@
 package await
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,10 +18,8 @@ import (
 	"lattice/internal/backoff"
 )
 
-const (
-	shownLogLines    = 5   // log lines shown of a crashed instance
-	searchedLogLines = 100 // log lines searched for them
-)
+// searchedLogLines is how much of a crashed instance's log is searched for its error.
+const searchedLogLines = 1000
 
 // lateLinesTimeout is how long a failure waits for the first log line of a container that has exited.
 const lateLinesTimeout = 2 * time.Second
@@ -321,15 +320,24 @@ func (w *waiter) lastLogLines(ctx context.Context, in app.Instance, only func(ap
 	defer stop()
 
 	var words []string
+	container := ""
+	lastGUID := cmp.Or(in.LastExit, &app.Exit{}).GUID
 	t := client.LogTail{
 		Logs:   w.Brain.Logs,
 		App:    w.app,
 		Filter: app.LogFilter{Indexes: []int{in.Index}},
 		Lines:  searchedLogLines,
 		Emit: func(l app.LogLine) error {
-			if l.Stream != app.Platform && (only == nil || only(l)) {
-				words = append(words, "  "+l.Text)
+			if l.Stream == app.Platform || (only != nil && !only(l)) {
+				return nil
 			}
+
+			isNextAttempt := l.GUID != container
+			if isNextAttempt && l.GUID == lastGUID { // the earlier ones have failed in the same way, or are of other versions
+				words = nil
+			}
+			container = l.GUID
+			words = append(words, l.Text)
 			return nil
 		},
 		Warn: func(string, ...any) {},
@@ -350,8 +358,11 @@ func (w *waiter) lastLogLines(ctx context.Context, in app.Instance, only func(ap
 		return nil // not worth a separate error
 	}
 
-	words = words[max(0, len(words)-shownLogLines):]
-	return append([]string{fmt.Sprintf("last lines of %s/%d:", w.app, in.Index)}, words...)
+	lines := []string{fmt.Sprintf("last lines of %s/%d:", w.app, in.Index)}
+	for _, line := range excerpt(words) {
+		lines = append(lines, "  "+line)
+	}
+	return lines
 }
 
 // adviseLookingAt sets a hint that says where to learn more about an app, unless f has one.

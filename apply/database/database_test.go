@@ -109,3 +109,26 @@ func TestChooseImage(t *testing.T) {
 		}
 	}
 }
+
+func TestVariantsOfPostgres(t *testing.T) {
+	debian := func(release string) Image {
+		return Image{Name: "postgres:17", Env: []string{"PG_MAJOR=17", "PG_VERSION=17.6-1.pgdg" + release + "+1"}}
+	}
+	alpine := Image{Name: "postgres:17", Env: []string{"PG_MAJOR=17", "PG_VERSION=17.6", "PG_SHA256=abc"}}
+
+	for _, c := range []struct {
+		from, to Image
+		differs  bool
+	}{
+		{debian("120"), debian("12"), false},
+		{debian("120"), debian("13"), true},
+		{debian("13"), Image{Name: "postgres:17-trixie"}, false},
+		{debian("13"), alpine, true},
+		{alpine, Image{Name: "postgres:17.7-alpine3.22"}, false},
+		{Image{Name: "redis:8-bookworm"}, Image{Name: "redis:8-alpine"}, false},
+	} {
+		if why := MajorChange(c.from, c.to, ""); (why != "") != c.differs {
+			t.Errorf("from %v to %v: %q", c.from, c.to, why)
+		}
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 
 	"lattice/app"
@@ -48,7 +49,7 @@ func (s *Server) Detect(ctx context.Context) (err error) {
 
 	found := tail.Buffer{Max: maxMessage}
 	err = s.run(ctx, sessions.Request{Kind: sessions.KindExec, Command: []string{"sh", "-c", strings.Join(script, "\n")}}, nil, &found)
-	if _, hasRun := errors.AsType[commandError](err); err != nil && !hasRun {
+	if err != nil && !HasFailed(err) {
 		return err
 	}
 	if s.Template, err = Find(strings.TrimSpace(found.String())); err != nil {
@@ -126,6 +127,34 @@ func (s *Server) Kept(ctx context.Context) ([]string, error) {
 	return strings.Fields(printable.Text(names.String())), err
 }
 
+// KeptSizes returns the bytes of each result of Kept.
+func (s *Server) KeptSizes(ctx context.Context) (map[string]int64, error) {
+	lines := tail.Buffer{Max: sessions.MaxRequestBytes / 8}
+	if err := s.run(ctx, s.request("kept_sizes"), nil, &lines); err != nil {
+		return nil, err
+	}
+
+	sizes := map[string]int64{}
+	for line := range strings.Lines(printable.Text(lines.String())) {
+		name, size, _ := strings.Cut(strings.TrimSpace(line), " ")
+		sizes[name], _ = strconv.ParseInt(size, 10, 64) // 0 is unknown
+	}
+	return sizes, nil
+}
+
+// CheckLogin returns an error unless the server accepts a login over the network. See HasFailed.
+func (s *Server) CheckLogin(ctx context.Context, user, password string) error {
+	r := s.request("check_login")
+	r.Env = append(r.Env, "LATTICE_USER="+user, "LATTICE_PASSWORD="+password)
+	return s.run(ctx, r, nil, io.Discard)
+}
+
+// HasFailed reports whether err is that of a command which has run to its end.
+func HasFailed(err error) bool {
+	_, hasFailed := errors.AsType[commandError](err)
+	return hasFailed
+}
+
 // Prune deletes results of Kept, and refuses any other name. It also deletes what an interrupted import has left.
 func (s *Server) Prune(ctx context.Context, names []string) error {
 	return s.run(ctx, s.request("prune", names...), nil, io.Discard)
@@ -135,9 +164,8 @@ func (s *Server) Prune(ctx context.Context, names []string) error {
 // database if no import could have worked there, as without a shell, a known engine or its usual variables.
 func (s *Server) PruneAll(ctx context.Context) error {
 	kept, err := s.detectKept(ctx)
-	_, hasFailed := errors.AsType[commandError](err)
 	switch {
-	case !s.App.IsDatabase() && (hasFailed || errors.Is(err, app.ErrInvalid)):
+	case !s.App.IsDatabase() && (HasFailed(err) || errors.Is(err, app.ErrInvalid)):
 		return nil
 	case err != nil || len(kept) == 0:
 		return err

@@ -23,6 +23,9 @@ import (
 	"lattice/apply/yaml"
 )
 
+// PasswordVariable is the variable of each template that has the password of its User.
+const PasswordVariable = "PASSWORD"
+
 //go:embed templates
 var files embed.FS
 
@@ -34,6 +37,8 @@ type Template struct {
 	Variables   map[string]string `json:"variables"`    // definitions for template.Generate
 	Credentials map[string]string `json:"credentials"`  // for bound apps; values can refer to the variables and to ${HOST}
 	URLVariable string            `json:"url_variable"` // gets the credential uri
+
+	User string `json:"user"` // the one in the credentials
 
 	QuotaMemoryMB int      `json:"quota_memory_mb"` // the default limit in a project with a memory quota
 	UnusedVolumes []string `json:"unused_volumes"`  // paths that some images declare as volumes, and that must not get one
@@ -48,6 +53,9 @@ type Template struct {
 	Repositories []string `json:"repositories"` // the last elements of image names that have this engine
 	MajorInEnv   string   `json:"major_in_env"` // a regular expression for an image's NAME=value; its group is the major version
 	MajorInTag   string   `json:"major_in_tag"` // the same for an image's tag
+
+	// Variants is set if the order of text in indexes depends on the system that an image is built on.
+	Variants []VariantRule `json:"variants"`
 
 	DataPath string `json:"-"` // where the volume is mounted
 	Port     int    `json:"-"`

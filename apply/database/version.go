@@ -42,6 +42,33 @@ func (t *Template) Major(i Image) string {
 	return cmp.Or(firstGroup(t.MajorInEnv, i.Env...), firstGroup(t.MajorInTag, tag))
 }
 
+// A VariantRule recognizes the system that an image is built on, by regular expressions.
+type VariantRule struct {
+	Name  string `json:"name"`
+	InEnv string `json:"in_env"` // for an image's NAME=value; may be empty
+	InTag string `json:"in_tag"`
+}
+
+// Variant returns app.DatabaseVersion.Variant for an image. Its variables count before its tag.
+func (t *Template) Variant(i Image) string {
+	for _, rule := range t.Variants {
+		if rule.InEnv != "" && slices.ContainsFunc(i.Env, regexp.MustCompile(rule.InEnv).MatchString) {
+			return rule.Name
+		}
+	}
+
+	_, tag := i.split()
+	for _, rule := range t.Variants {
+		if regexp.MustCompile(rule.InTag).MatchString(tag) {
+			return rule.Name
+		}
+	}
+	return ""
+}
+
+// SortsDifferently reports whether two results of Variant are known to differ.
+func SortsDifferently(a, b string) bool { return a != b && a != "" && b != "" }
+
 func firstGroup(pattern string, texts ...string) string {
 	if len(texts) == 0 {
 		return ""
@@ -65,6 +92,8 @@ func MajorChange(from, to Image, pattern string) string {
 	}
 
 	switch now, next := t.Major(from), t.Major(to); {
+	case next == now && SortsDifferently(t.Variant(from), t.Variant(to)):
+		return fmt.Sprintf("it is built on %s instead of %s, so %s may sort text differently", t.Variant(to), t.Variant(from), t.Name)
 	case next != "" && (next == now || next == firstGroup(t.MajorInTag, pattern)):
 		return ""
 	case now == "" || next == "":

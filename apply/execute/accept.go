@@ -193,11 +193,13 @@ func (j *AcceptedJob) RestoreRestartPolicies(ctx context.Context) error {
 // where the job's own lines end in the output of its release.
 func (j *AcceptedJob) LastEvent(refusal error, offset int64) any {
 	err := j.last.err
+	progress := j.last.progress
 	if err == nil && refusal != nil {
 		err = apply.Fail(apply.Failed, refusal)
+		progress = app.ReportedFailed
 	}
 
-	last := sentOutcome{Ran: j.last.ran, Progress: j.last.progress, Failure: newSentError(err), Offset: offset}
+	last := sentOutcome{Ran: j.last.ran, Progress: progress, Failure: newSentError(err), Offset: offset}
 	for _, s := range j.c.job.Steps {
 		last.Steps = append(last.Steps, stepResult{Stored: s.Stored, Failure: newSentError(s.Err)})
 	}

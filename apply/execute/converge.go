@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"lattice/app"
@@ -56,6 +57,9 @@ type service struct {
 	rollout  uint64 // the revision that replaces a running revision, or 0
 	startErr error
 
+	began      time.Time   // when the job began
+	isFollowed atomic.Bool // a wait shows its output
+
 	endOrdering func() // closes ordered, once
 }
 
@@ -72,6 +76,7 @@ func newConvergence(e *Executor, job Job) *convergence {
 
 		s := &service{
 			Step:    step,
+			began:   time.Now(),
 			start:   !c.NoStart && !c.leaves(step),
 			ordered: make(chan struct{}),
 			started: make(chan struct{}),
@@ -503,7 +508,14 @@ func (c *convergence) awaitCondition(ctx context.Context, s *service, met await.
 	}
 
 	e := c.withTimeout(cmp.Or(c.WaitTimeout, c.Timeout))
-	_, err := c.quietly(e.Env, s).Service(ctx, met)
+	wait := c.quietly(e.Env, s).Service
+	if s.OneShot && s.launched && !c.job.Attached && s.isFollowed.CompareAndSwap(false, true) {
+		wait = func(ctx context.Context, met await.Check) (app.Status, error) {
+			return c.quietly(e.Env, s).Job(ctx, s.began, met)
+		}
+	}
+
+	_, err := wait(ctx, met)
 	if err == nil {
 		c.report(s, word)
 	}

@@ -13,11 +13,13 @@ import (
 
 	"lattice/app"
 	"lattice/app/fork"
+	"lattice/app/sessions"
 	"lattice/apply"
 	"lattice/apply/await"
 	"lattice/apply/control"
 	"lattice/apply/inspect"
 	"lattice/apply/plan"
+	"lattice/apply/probe"
 	"lattice/apply/source"
 )
 
@@ -29,6 +31,7 @@ var ErrRehearsal = errors.New("the rehearsal has failed")
 
 const (
 	rehearsalTimeout = time.Hour        // of each wait of 'compose up', which has no limit otherwise
+	rehearsalSilence = 30 * time.Second // for the first answer of a page
 	removalPatience  = 30 * time.Second // for a fork to give back its memory and quota
 )
 
@@ -242,6 +245,12 @@ func (e *Executor) perform(ctx context.Context, plan rehearsedPlan, r Rehearsal)
 		e.Progress.Warn("%s", note)
 	}
 
+	var names []string
+	for _, s := range d.Steps {
+		names = append(names, s.App)
+	}
+	pages := e.prober().Working(ctx, names)
+
 	leaving := fork.RenameAll(p, plan.Pruned())
 	err = control.StopServices(ctx, e.Env, slices.DeleteFunc(state.Apps, func(s app.Status) bool {
 		return app.ProjectOf(s.App.Name) != p.Name || !slices.Contains(leaving, s.App.Name)
@@ -265,7 +274,32 @@ func (e *Executor) perform(ctx context.Context, plan rehearsedPlan, r Rehearsal)
 			}
 		}
 	}
-	return nil
+	return e.verifyPages(ctx, slices.DeleteFunc(pages, func(page probe.Page) bool { return slices.Contains(leaving, page.App) }))
+}
+
+func (e *Executor) prober() probe.Prober {
+	open := func(ctx context.Context, in app.Instance, r sessions.Request) (sessions.Conn, error) {
+		return e.Brain.Exec(ctx, in.App, in.Index, r)
+	}
+	return probe.Prober{Status: e.Brain.App, Open: open}
+}
+
+// verifyPages returns an error if a page that worked in the fork is broken now.
+func (e *Executor) verifyPages(ctx context.Context, pages []probe.Page) (failure error) {
+	if len(pages) == 0 {
+		e.Progress.Info("Not checked: any page, because the current version has none that works in the fork.")
+	}
+
+	for _, result := range e.prober().Verify(ctx, pages, probe.Rules{Silence: rehearsalSilence}) {
+		switch result.Verdict {
+		case probe.Works:
+			e.Progress.Info("Checked: %s answers GET %s with the status %d.", result.App, result.Path, result.Code)
+		case probe.Unknown:
+			e.Progress.Warn("%s wasn't checked, because it gives no answer", result.Page)
+		}
+		failure = errors.Join(failure, result.Err())
+	}
+	return errors.Join(failure, ctx.Err())
 }
 
 // failuresOnly is a StepReporter that hides a fork's steps and URLs, which could be mistaken for the deploy's.

@@ -44,6 +44,7 @@ func Provide(ctx context.Context, e *apply.Env, f *source.Files, steps []plan.St
 	}
 
 	b := newServiceBuilder(e, f.Reader(), f.Secrets, o.Images.QuietBuild)
+	b.folds = true
 	b.rehearsed = !o.DepsOnly && e.Rehearses(f.Compose.Name, *state)
 	for _, s := range specs {
 		if o.Images.MustBuild(s, state.Images[source.TagOf(s)]) {

@@ -2,12 +2,14 @@ package images
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 
 	"lattice/api"
 	"lattice/app"
@@ -28,13 +30,16 @@ type serviceBuilder struct {
 	change  func(*app.Build) // applies the options of the command line; may be nil
 
 	rehearsed bool // no app may get a new secret yet
+	folds     bool // see Folded
 
-	due  []manifest.Spec
-	made map[api.TagName]string // cluster/NAME@DIGEST
+	due     []manifest.Spec
+	made    map[api.TagName]string     // cluster/NAME@DIGEST
+	results map[string]app.BuildResult // by recipeOf
 }
 
 func newServiceBuilder(e *apply.Env, reader *safefs.Reader, secrets []compose.Secret, quiet bool) *serviceBuilder {
 	b := &serviceBuilder{e: *e, reader: reader, secrets: secrets, quiet: quiet, made: map[api.TagName]string{}}
+	b.results = map[string]app.BuildResult{}
 	if quiet {
 		b.e.Progress = withoutOutput{e.Progress}
 	}
@@ -92,10 +97,14 @@ func (b *serviceBuilder) build(ctx context.Context, project string, what *manife
 		r.Contexts[as] = "docker-image://" + app.QualifiedImage(image)
 	}
 
-	b.info(" Image %s Building", name.Name)
-	made, err := b.buildFromSource(ctx, r, what, target)
-	if err != nil {
-		return "", err
+	recipe := recipeOf(r, what, target)
+	made, isBuilt := b.results[recipe]
+	if !isBuilt {
+		b.info(" Image %s Building", name.Name)
+		if made, err = b.buildFromSource(ctx, r, what, target); err != nil {
+			return "", err
+		}
+		b.results[recipe] = made
 	}
 
 	image = apply.Untagged(made.Image) + "@" + made.Digest
@@ -108,6 +117,22 @@ func (b *serviceBuilder) build(ctx context.Context, project string, what *manife
 	b.info(" Image %s Built", name.Name)
 	b.made[name] = image
 	return image, nil
+}
+
+// recipeOf returns the same text for builds that make the same image, such as those of a web service and its worker. An image that is
+// named after a repository of the cluster has to be built into that one.
+func recipeOf(r app.BuildRequest, what *manifest.Build, target BuildTarget) string {
+	isInCluster := func(tag string) bool { return strings.HasPrefix(tag, app.ClusterImagePrefix) }
+	if len(target.Apps) > 0 && !slices.ContainsFunc(what.Tags, isInCluster) {
+		r.Image = ""
+	}
+
+	var places []app.PlacementRules
+	for _, a := range target.Apps {
+		places = append(places, a.PlacementRules)
+	}
+	recipe, _ := json.Marshal([]any{r, what.Dir, what.Dirs, what.OutsideDockerfile(), places}) // these are plain data
+	return string(recipe)
 }
 
 func (b *serviceBuilder) info(format string, args ...any) {
@@ -158,7 +183,14 @@ func (b *serviceBuilder) buildFromSource(
 	if err := b.setSecrets(ctx, r); err != nil {
 		return made, err
 	}
-	return buildWith(ctx, &b.e, b.reader, r, dirs[0], target, dirs[1:]...)
+
+	build := func(e *apply.Env) (app.BuildResult, error) {
+		return buildWith(ctx, e, b.reader, r, dirs[0], target, dirs[1:]...)
+	}
+	if b.folds {
+		return Folded(&b.e, build)
+	}
+	return build(&b.e)
 }
 
 // setSecrets sets the secrets of the files that a build needs.

@@ -96,7 +96,9 @@ func Directory(ctx context.Context, e *apply.Env, name, dir string, env map[stri
 		}
 
 		r.Args = args
-		made, err := images.Build(ctx, e, r, dir, images.BuildTarget{Apps: []app.App{a}})
+		made, err := images.Folded(e, func(e *apply.Env) (app.BuildResult, error) {
+			return images.Build(ctx, e, r, dir, images.BuildTarget{Apps: []app.App{a}})
+		})
 		if err != nil {
 			return nil, err
 		}

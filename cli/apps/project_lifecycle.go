@@ -99,12 +99,12 @@ func newProjectRemove(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "remove PROJECT",
 		Short: "Remove a project's apps, tasks and schedules",
-		Long: `Remove a project's apps, tasks and schedules, and stop following its repository. Its volumes are kept
-unless you pass --volumes. As after 'compose down', a new deploy gets its named volumes back, but not its
-anonymous ones.
+		Long: `Remove a project's apps, tasks, schedules and previews, and the images that were built for it, and stop
+following its repository. Its volumes are kept unless you pass --volumes. As after 'compose down', a new
+deploy gets its named volumes back, but not its anonymous ones.
 
-Variables, secrets, backups and users' rights always stay, so that the project can come back with its data.
-'env purge' and 'secret remove' delete the first two.`,
+Variables, secrets, backups, pushed images and users' rights always stay, so that the project can come back
+with its data. The command says how to delete them.`,
 		Example: st.Program + " project remove shop\n" + st.Program + " project remove shop --volumes --yes",
 	}
 	volumes := cmd.Flags().Bool("volumes", false, "also delete its volumes and all data in them")
@@ -120,7 +120,8 @@ Variables, secrets, backups and users' rights always stay, so that the project c
 			}
 		}
 
-		what := describeRemoval(p, *volumes)
+		forks = slices.DeleteFunc(forks, func(f app.ForkStatus) bool { return f.Parent != p.Name || f.State == app.ForkRemoving })
+		what := describeRemoval(p, forks, *volumes)
 		if what == "" {
 			return &cmdutil.Failure{
 				Code: cmdutil.ExitCommand,
@@ -146,7 +147,7 @@ Variables, secrets, backups and users' rights always stay, so that the project c
 
 		st.Success(p.Name, "Removed the project %s.", p.Name)
 		for _, f := range forks {
-			if f.Parent == p.Name && f.State != app.ForkRemoving {
+			if f.Purpose == app.ForkManual {
 				st.Info("Its fork %s stays, with its copy of the data. '%s fork remove %[1]s' deletes it.", f.Name, st.Program)
 			}
 		}
@@ -154,13 +155,44 @@ Variables, secrets, backups and users' rights always stay, so that the project c
 			st.Info("Kept %s. '%s project remove %s --volumes' deletes that data.",
 				human.Count(len(p.Volumes), "volume"), st.Program, p.Name)
 		}
+		noteLeftovers(ctx, st, e.Brain, p.Name)
 		return nil
 	})
 }
 
+// noteLeftovers says how to delete what a removed project has kept besides its volumes. What can't be listed is left out.
+func noteLeftovers(ctx context.Context, st *cmdutil.Streams, c *client.Client, project string) {
+	note := func(n int, noun, command string) {
+		if n > 0 {
+			st.Info("Kept %s. '%s %s", human.Count(n, noun), st.Program, command)
+		}
+	}
+	isForeign := func(name string) bool { return app.ProjectOf(name) != project }
+
+	variables, _ := c.Variables(ctx)
+	variables = slices.DeleteFunc(variables, func(v app.Variable) bool { return v.Project != project })
+	note(len(variables), "variable", "env purge --project "+project+"' deletes its variables and its history.")
+	secrets, _ := c.Secrets(ctx)
+	secrets = slices.DeleteFunc(secrets, func(s app.Secret) bool { return isForeign(s.Name) })
+	note(len(secrets), "secret", "secret list --project "+project+"' lists what 'secret remove' can delete.")
+	backups, _ := c.VolumeBackups(ctx)
+	backups = slices.DeleteFunc(backups, func(b app.VolumeBackup) bool { return isForeign(b.Owner()) })
+	note(len(backups), "backup", "volume backups --project "+project+"' lists what 'volume backups remove' can delete.")
+	images, _ := c.Images(ctx)
+	images = slices.DeleteFunc(images, func(i app.StoredImage) bool {
+		return len(i.Tags) == 0 || !strings.HasPrefix(i.Name, app.ClusterImagePrefix+project+"/")
+	})
+	note(len(images), "image", "images' lists what 'image remove' can delete.")
+}
+
 // describeRemoval names what removing a project deletes, or returns "".
-func describeRemoval(p inspect.ProjectContents, withVolumes bool) string {
-	var apps, volumes, parts []string
+func describeRemoval(p inspect.ProjectContents, forks []app.ForkStatus, withVolumes bool) string {
+	var apps, volumes, previews, parts []string
+	for _, f := range forks {
+		if f.Purpose != app.ForkManual {
+			previews = append(previews, f.Name)
+		}
+	}
 	for _, s := range p.Apps {
 		apps = append(apps, s.App.Name)
 	}
@@ -176,6 +208,9 @@ func describeRemoval(p inspect.ProjectContents, withVolumes bool) string {
 	}
 	if len(p.Tasks) > 0 {
 		parts = append(parts, human.Count(len(p.Tasks), "task"))
+	}
+	if len(previews) > 0 {
+		parts = append(parts, human.Count(len(previews), "preview")+" ("+strings.Join(previews, ", ")+")")
 	}
 	if p.Repository != "" {
 		parts = append(parts, "the link to "+p.Repository)

@@ -22,6 +22,7 @@ import (
 func newRollback(st *cmdutil.Streams) *cobra.Command {
 	var w cmdutil.WaitFlags
 	var restore, keep bool
+	var only []string
 	cmd := &cobra.Command{
 		Use:     "rollback [APP] [REVISION]",
 		Aliases: []string{"rb"},
@@ -35,7 +36,8 @@ with the given number. What you have set by hand stays. Commits don't undo a rol
 Volumes with snapshots get one before each update. --restore-data undoes the last update and rolls the
 volumes back to that snapshot; what it replaces is kept as another one. If a failed update has changed such
 a volume, the old version waits until you choose --restore-data or --keep-data.
-If the update was part of a release, --restore-data also covers the services that the app depends on.`,
+If the update was part of a release, --restore-data also covers the services that the app depends on.
+If some of that data has no snapshot, nothing is rolled back until you name the part with --only.`,
 		Example: st.Program + " rollback web\n" + st.Program + " rollback web 3\n" + st.Program + " rollback db --restore-data\n" +
 			st.Program + " rollback --project shop\n" + st.Program + " rollback --project shop 12",
 		Args: cmdutil.RangeArgs(0, 2, "APP and REVISION"),
@@ -43,15 +45,24 @@ If the update was part of a release, --restore-data also covers the services tha
 
 	w.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout)
 	cmd.Flags().BoolVar(&restore, "restore-data", false, "also roll its volumes back to their snapshots from before the last update")
+	cmd.Flags().StringSliceVar(&only, "only", nil, "with --restore-data, only roll back the data of these `APPS` or volumes")
 	cmd.Flags().BoolVar(&keep, "keep-data", false, "after a failed update, start the old version on the changed data")
 	out := cmdutil.FormatFlag(cmd)
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(only) > 0 && !restore {
+			return cmdutil.UsageError(cmd, "--only needs --restore-data")
+		}
+		for i, name := range only {
+			only[i] = st.FullName(name)
+		}
+
 		if number, ok := releaseArgument(cmd, args); ok {
 			if keep {
 				return cmdutil.UsageError(cmd, "--keep-data needs an APP")
 			}
-			return rollBackProject(cmd, st, app.ProjectRollback{Project: st.CurrentProject(), Release: number, RestoreData: restore}, w, *out)
+			r := app.ProjectRollback{Project: st.CurrentProject(), Release: number, RestoreData: restore, Only: only}
+			return rollBackProject(cmd, st, r, w, *out)
 		}
 		if len(args) == 0 {
 			return cmdutil.UsageError(cmd, "missing APP: name one, or roll a whole project back with --project NAME")
@@ -79,7 +90,7 @@ If the update was part of a release, --restore-data also covers the services tha
 		var a app.App
 		switch {
 		case restore:
-			a, err = b.RollbackData(cmd.Context(), args[0], app.RestoreData)
+			a, err = b.RollbackData(cmd.Context(), args[0], app.RestoreData, only...)
 		case keep:
 			a, err = b.RollbackData(cmd.Context(), args[0], app.KeepData)
 		default:
@@ -89,7 +100,10 @@ If the update was part of a release, --restore-data also covers the services tha
 			return fmt.Errorf("roll back %s: %w", args[0], err)
 		}
 
-		if restore && a.RestorePoint != nil {
+		if len(only) > 0 {
+			st.Info("The data of %s is back at its snapshot, and all other data stays as it is. The replaced data is kept as another snapshot.",
+				strings.Join(only, ", "))
+		} else if restore && a.RestorePoint != nil {
 			st.Info("Its volumes and its dependencies' volumes are back at the snapshot %s. "+
 				"The replaced data is kept as another snapshot.", a.RestorePoint.Snapshot.Name)
 		} else if restore {

@@ -60,7 +60,10 @@ func newServiceUnbind(st *cmdutil.Streams) *cobra.Command {
 		Use:     "unbind APP NAME",
 		Aliases: []string{"unlink", "detach"},
 		Short:   "Remove a service's credentials from an app",
-		Long:    "Remove a service's credentials from an app. The app gets new containers, a few at a time.",
+		Long: `Remove a service's credentials from an app. The app gets new containers, a few at a time.
+
+Its other databases keep their variables. If this one had DATABASE_URL or REDIS_URL, and a single
+database of the same kind is left, that one also gets that variable.`,
 		Example: st.Program + " service unbind web db",
 	}, func(ctx context.Context, c *client.Client, name, service string) (api.BindingResult, error) {
 		return c.UnbindService(ctx, name, service)
@@ -87,6 +90,11 @@ func bindingCommand(st *cmdutil.Streams, cmd *cobra.Command, change bindingChang
 		}
 
 		result, err := change(ctx, c, name, service)
+		if err == nil && result.Heir != "" {
+			st.Warn("%s now gets the URL of %s in %s, beside its own variable for that database", name, result.Heir, result.Variable)
+			result.Variable = ""
+		}
+
 		switch {
 		case err != nil:
 			return withServiceHint(st, err)

@@ -241,14 +241,44 @@ func newServiceRollback(st *cmdutil.Streams) *cobra.Command {
 		Use:   "rollback SERVICE",
 		Short: "Return a database to the version and the data from before its upgrade",
 		Long: `Return a database to the version and the data from before its upgrade. What was written since then
-stays in the newer volume, and a second rollback returns to that.`,
+stays in the newer volume, and a second rollback returns to that. The command asks first.`,
 		Example: st.Program + " service rollback db",
 		Args:    cmdutil.RangeArgs(1, 1, "SERVICE"),
 	}
+	yes := cmd.Flags().BoolP("force", "f", false, "don't ask for confirmation")
+
 	return versionCommand(st, cmd, func(ctx context.Context, c *client.Client, args []string, step func(string)) (app.Database, error) {
-		st.Info("What %s has written since it changed its version stays in its current volume, and isn't carried over.", args[0])
+		if s, _ := findService(ctx, c, args[0]); !*yes && s.Server != nil && len(s.Server.Kept) > 0 { // otherwise the brain refuses it
+			effect := fmt.Sprintf("return %s to the data of %s, and set aside all that was written since it changed its version",
+				s.Name, s.Server.Kept[0].Image)
+			if err := st.ConfirmEffect(effect, "confirm it with --yes"); err != nil {
+				return app.Database{}, err
+			}
+		}
 		return c.RollBackDatabase(ctx, args[0], step)
 	})
+}
+
+func newServicePassword(st *cmdutil.Streams) *cobra.Command {
+	return &cobra.Command{
+		Use:     "password SERVICE",
+		Aliases: []string{"rotate"},
+		Short:   "Give a database a new password",
+		Long: `Give a database a new, random password. The database restarts, and then the apps that are bound to it,
+with the new URL. Its data keeps this password after a restore or a rollback.`,
+		Example: st.Program + " service password db",
+		Args:    cmdutil.RangeArgs(1, 1, "SERVICE"),
+		RunE: cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
+			name := args[0]
+			if _, err := c.ChangeDatabasePassword(ctx, name, func(step string) { st.Info("%s…", step) }); err != nil {
+				return withServiceHint(st, err)
+			}
+
+			st.Success(name, "%s accepts its new password, and its apps have that.", name)
+			st.Info("Forks and other copies of the URL keep the old one. '%s service show %s --show-credentials' prints it.", st.Program, name)
+			return nil
+		}),
+	}
 }
 
 type versionChange func(ctx context.Context, c *client.Client, args []string, step func(string)) (app.Database, error)

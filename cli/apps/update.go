@@ -357,6 +357,10 @@ func awaitRollout(ctx context.Context, st *cmdutil.Streams, b *client.Client, a 
 		return err
 	}
 
+	if err := awaitEdit(ctx, b, a.Name); err != nil {
+		return err
+	}
+
 	text := fmt.Sprintf("%s now runs revision %d with %s.", a.Name, r.To, human.Instances(s.App.DesiredInstances()))
 	if running := s.RunningRevision(r.To); r.IgnoreDown && running < s.App.DesiredInstances() {
 		text = fmt.Sprintf("%s now runs revision %d with %d of %s.", a.Name, r.To, running, human.Instances(s.App.DesiredInstances()))
@@ -365,6 +369,23 @@ func awaitRollout(ctx context.Context, st *cmdutil.Streams, b *client.Client, a 
 		text = fmt.Sprintf("%s is now at revision %d, and stopped.", a.Name, r.To)
 	}
 	return done(s, text)
+}
+
+// awaitEdit waits for the release of an app's change, which only succeeds once the brain has checked the app's pages.
+func awaitEdit(ctx context.Context, b *client.Client, name string) error {
+	all, _ := b.Releases(ctx) // the rollout itself has succeeded
+	i := slices.IndexFunc(all, func(d app.Release) bool {
+		return d.Trigger == app.TriggerEdit && !d.Ended() && slices.Contains(d.Apps, name)
+	})
+	if i < 0 {
+		return nil
+	}
+
+	d, err := b.FollowRelease(ctx, all[i].ID, func(string) {})
+	if err == nil && d.State == app.ReleaseFailed {
+		return cmdutil.Fail(cmdutil.ExitFailed, fmt.Errorf("%s is back at its former version: %s", name, d.Error))
+	}
+	return ctx.Err()
 }
 
 // strategyText describes how the rollout of a replaces instances.

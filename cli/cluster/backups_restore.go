@@ -30,6 +30,9 @@ at a time. You can also name backups that 'volume backups' lists.
 Each backup replaces the volume that was backed up, or the one given by --as, and the instances that use
 it restart. All are replaced at once. If they don't fit or the restore is interrupted, nothing is changed.
 
+If a volume has no backup from that time, nothing is restored until you name the others. A database's
+backup also brings back its version, and creates the database if it doesn't exist.
+
 A replaced volume is kept under another name, with its snapshots, until you delete it with 'volumes
 remove'. To put it back, use --undo with that name in place of a BACKUP. That keeps the restored one.
 
@@ -116,7 +119,7 @@ func restoreBackups(
 		if r.DeleteCurrent {
 			effect += ", and delete the current data and all snapshots for good"
 		}
-		if err := confirmRestore(st, effect, "confirm it with --force, or restore it as another one with --as"); err != nil {
+		if err := st.ConfirmEffect(effect, "confirm it with --force, or restore it as another one with --as"); err != nil {
 			return err
 		}
 	}
@@ -199,24 +202,17 @@ func replacedBy(st *cmdutil.Streams, names []string, as string, volumes []app.Vo
 
 		key, _ := app.ParseVolumeKey(cmp.Or(as, backups[i].Volume.String())) // the brain reports an invalid one
 		for _, v := range volumes {
-			if v.VolumeKey != key || v.State == app.VolumeSpare || v.State == app.VolumeRemoving {
-				continue
+			isReplaced := v.VolumeKey == key
+			if as == "" && backups[i].Database.Template != "" { // whichever version has written the backup
+				isReplaced = v.App == key.App && v.IsCurrent()
 			}
-			texts = append(texts, "the volume "+key.String())
+			if isReplaced && v.State != app.VolumeSpare && v.State != app.VolumeRemoving {
+				texts = append(texts, "the volume "+v.VolumeKey.String())
+			}
 		}
 	}
 
 	return strings.Join(texts, ", "), nil
-}
-
-func confirmRestore(st *cmdutil.Streams, what, hint string) error {
-	if !st.CanPrompt() {
-		return &cmdutil.Failure{Code: cmdutil.ExitSyntax, Err: errors.New("this would " + what), Hint: hint}
-	}
-	if !st.Confirm("This will " + what + ". Continue?") {
-		return cmdutil.Fail(cmdutil.ExitCommand, errors.New("nothing was changed"))
-	}
-	return nil
 }
 
 func restoreLost(
@@ -261,7 +257,7 @@ func RestoreLostVolumes(ctx context.Context, st *cmdutil.Streams, c *client.Clie
 	}
 	if n > 0 && !force {
 		what := "start apps on the backups of " + human.Count(n, "volume") + ", without what was written since"
-		if err := confirmRestore(st, what, "confirm it with --force"); err != nil {
+		if err := st.ConfirmEffect(what, "confirm it with --force"); err != nil {
 			return err
 		}
 	}

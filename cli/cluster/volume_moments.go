@@ -42,10 +42,11 @@ func backupsAt(
 		}
 	}
 
-	printSavedMoment(st, "backup", point)
-	for _, volume := range point.Without {
-		st.Warn("%s has no backup from then, so it stays as it is", volume)
+	if len(point.Without) > 0 {
+		return nil, errPartialRestore(st, point, backups)
 	}
+
+	printSavedMoment(st, "backup", point)
 	for _, volume := range stillDeleted(volumes, candidates, backups) {
 		st.Warn("the deleted volume %s only has backups from other moments, so it isn't restored: name it alone to get it back", volume)
 	}
@@ -59,6 +60,24 @@ func backupsAt(
 	return chosen, nil
 }
 
+// errPartialRestore returns the error for a moment at which only some of the volumes have the given backups.
+func errPartialRestore(st *cmdutil.Streams, point app.SavedMoment, backups []app.VolumeBackup) error {
+	var volumes, names []string
+	for _, b := range backups {
+		if b.Directory == "" {
+			volumes = append(volumes, b.Volume.String())
+			names = append(names, b.Name)
+		}
+	}
+
+	return &cmdutil.Failure{
+		Code: cmdutil.ExitCommand,
+		Err: fmt.Errorf("nothing was restored, because only a part of the data has a backup from then: %s would go back, but not %s",
+			strings.Join(volumes, ", "), strings.Join(point.Without, ", ")),
+		Hint: fmt.Sprintf("'%s volume restore %s' restores that part", st.Program, strings.Join(names, " ")),
+	}
+}
+
 // stillDeleted returns the sorted names of the volumes that have backups among candidates, but neither exist nor have a chosen backup.
 func stillDeleted(volumes []app.VolumeStatus, candidates, chosen []app.VolumeBackup) (names []string) {
 	seen := map[app.VolumeKey]bool{}
@@ -70,7 +89,7 @@ func stillDeleted(volumes []app.VolumeStatus, candidates, chosen []app.VolumeBac
 	}
 
 	for _, b := range candidates {
-		if b.Volume.IsValid() && !seen[b.Volume] {
+		if b.Volume.IsValid() && !seen[b.Volume] && b.Database.Template == "" { // a database has one version at a time
 			seen[b.Volume] = true
 			names = append(names, b.Volume.String())
 		}
@@ -84,9 +103,15 @@ func stillDeleted(volumes []app.VolumeStatus, candidates, chosen []app.VolumeBac
 func restoreSubjects(
 	st *cmdutil.Streams, names []string, all []app.VolumeStatus, backups []app.VolumeBackup,
 ) (volumes []app.VolumeStatus, theirs []app.VolumeBackup, err error) {
-	all = slices.DeleteFunc(slices.Clone(all), func(v app.VolumeStatus) bool {
-		return v.State == app.VolumeSpare || v.State == app.VolumeRemoving || v.IsSetAside()
+	kept := map[app.VolumeKey]bool{}
+	for _, v := range all {
+		kept[v.VolumeKey] = kept[v.VolumeKey] || (!v.IsCurrent() && v.State != app.VolumeSpare)
+	}
+	backups = slices.DeleteFunc(slices.Clone(backups), func(b app.VolumeBackup) bool { // these would go to data that nothing uses
+		return kept[b.Volume] && b.Database.Template == ""
 	})
+
+	all = slices.DeleteFunc(slices.Clone(all), func(v app.VolumeStatus) bool { return !v.IsCurrent() || v.Removing })
 	if len(names) == 0 {
 		volumes = slices.DeleteFunc(all, func(v app.VolumeStatus) bool { return app.ProjectOf(v.Owner()) != st.Project })
 		theirs = slices.DeleteFunc(slices.Clone(backups), func(b app.VolumeBackup) bool { return app.ProjectOf(b.Owner()) != st.Project })
@@ -138,7 +163,7 @@ func snapshotAt(st *cmdutil.Streams, volumes []app.VolumeStatus, until time.Time
 
 	printSavedMoment(st, "snapshot", point)
 	if len(point.Newer) > 0 && st.CanPrompt() {
-		err = confirmRestore(st, "roll back to the snapshot "+point.Name, "")
+		err = st.ConfirmEffect("roll back to the snapshot "+point.Name, "")
 	}
 	return point.Name, err
 }

@@ -34,7 +34,8 @@ func findVolumes(st *cmdutil.Streams, all []app.VolumeStatus, names ...string) (
 		full := st.FullName(name)
 		found, err := selectVolumes(st, all, []string{name}, "")
 		if !slices.ContainsFunc(found, func(v app.VolumeStatus) bool { return v.VolumeKey.String() == full }) {
-			found = append(found, volumesOfApp(all, full)...)
+			isOnlyOfApp := func(v app.VolumeStatus) bool { return v.App == full && !v.IsCurrent() && v.State != app.VolumeSpare }
+			found = append(slices.DeleteFunc(found, isOnlyOfApp), volumesOfApp(all, full)...) // an app's name means its current volumes
 		}
 		if len(found) == 0 {
 			if other := cmp.Or(inOtherProject(all, name), withSameWords(all, name)); other != "" {

@@ -184,7 +184,7 @@ func splitSnapshotArgs(st *cmdutil.Streams, cmd *cobra.Command, args []string) (
 
 	isRollback := cmd.Name() == "rollback"
 	if isRollback && len(names) == 0 {
-		chosen = slices.DeleteFunc(chosen, app.VolumeStatus.IsSetAside)
+		chosen = slices.DeleteFunc(chosen, func(v app.VolumeStatus) bool { return !v.IsCurrent() })
 	}
 	if until, byTime := cmdutil.ParseUntil(name, time.Now()); byTime && isRollback {
 		if name, err = snapshotAt(st, chosen, until); err != nil {

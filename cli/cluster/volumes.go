@@ -40,7 +40,7 @@ The list also shows size limits, snapshots, the age of each copy and the last ba
 	}
 
 	cmd.AddCommand(cmdutil.ListCommand(st, &cobra.Command{Use: "list", Short: "List volumes", Example: st.Program + " volume list"}, list),
-		newVolumeImport(st), newVolumeExport(st), newVolumesSet(st), newVolumesRemove(st), newVolumesForget(st),
+		newVolumeKept(st), newVolumeImport(st), newVolumeExport(st), newVolumesSet(st), newVolumesRemove(st), newVolumesForget(st),
 		newVolumesSnapshot(st), newVolumesSnapshots(st), newVolumesRollback(st),
 		newVolumesBackup(st), newVolumesBackups(st), newVolumesRestore(st), newVolumesMove(st), newVolumesFailover(st))
 	return cmd
@@ -138,6 +138,12 @@ func volumeNote(v app.VolumeStatus) cmdutil.Field {
 	}
 	if v.IsSetAside() {
 		return cmdutil.Styled(fmt.Sprintf("was %s until replaced at %s", v.Replaced.Volume, cmdutil.LocalTime(v.Replaced.At)), cmdutil.Plain)
+	}
+	if v.Role == app.VolumeRoleFilling {
+		return cmdutil.Styled("being filled by an upgrade", cmdutil.Plain)
+	}
+	if v.Role == app.VolumeRoleKept && v.State != app.VolumeSpare {
+		return cmdutil.Styled("kept from another version of its database", cmdutil.Plain)
 	}
 	return cmdutil.Styled(strings.TrimPrefix(v.Pending(), "is "), cmdutil.Plain)
 }

@@ -99,3 +99,14 @@ func (st *Streams) TransferProgress(what string) func(done, total int64) {
 		fmt.Fprintf(st.Err, "\r%s %s %s/%s\x1b[K", what, ProgressBar(done, total, 20), human.Size(done), human.Size(total))
 	}
 }
+
+// ConfirmEffect asks whether a command may do something, which follows "This will". Without a terminal, it fails with a hint.
+func (st *Streams) ConfirmEffect(effect, hint string) error {
+	if !st.CanPrompt() {
+		return &Failure{Code: ExitSyntax, Err: errors.New("this would " + effect), Hint: hint}
+	}
+	if !st.Confirm("This will " + effect + ". Continue?") {
+		return Fail(ExitCommand, errors.New("nothing was changed"))
+	}
+	return nil
+}

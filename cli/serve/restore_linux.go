@@ -262,7 +262,7 @@ func (r *restoreCmd) restoreVolumes(ctx context.Context, c *client.Client, done 
 	}
 
 	volumes, err := c.Volumes(ctx)
-	if err != nil || len(volumes) == 0 {
+	if err != nil {
 		return err
 	}
 
@@ -270,8 +270,36 @@ func (r *restoreCmd) restoreVolumes(ctx context.Context, c *client.Client, done 
 	if err != nil {
 		return fmt.Errorf("list the backups: %w", err)
 	}
-	lost := app.PlanLostVolumes(volumes, done.Usable(backups), []app.Cell{{ID: id, State: app.CellAlive}}, id)
-	return cluster.RestoreLostVolumes(ctx, r.st, c, lost, true)
+
+	backups = done.Usable(backups)
+	if len(volumes) > 0 {
+		lost := app.PlanLostVolumes(volumes, backups, []app.Cell{{ID: id, State: app.CellAlive}}, id)
+		err = cluster.RestoreLostVolumes(ctx, r.st, c, lost, true)
+	}
+	return errors.Join(err, r.useNewerBackups(ctx, c, volumes, backups))
+}
+
+// useNewerBackups brings each database to the version of its newest backup, which the restored state may not know yet, and names the
+// other backups that nothing has used.
+func (r *restoreCmd) useNewerBackups(ctx context.Context, c *client.Client, volumes []app.VolumeStatus, all []app.VolumeBackup) error {
+	var failures []error
+	for _, b := range app.UnusedBackups(volumes, all) {
+		isKnown := slices.ContainsFunc(volumes, func(v app.VolumeStatus) bool { return v.App == b.Volume.App })
+		if b.Database.Template == "" || !isKnown {
+			r.st.Warn("the backup of %s from %s isn't used, because the restored state doesn't have that volume: "+
+				"'ltc volume restore %s' restores it", b.Volume, cmdutil.LocalTime(b.At), b.Name)
+			continue
+		}
+
+		r.st.Info("Restoring %s from %s, which is newer than the restored state.", b.Volume.App, b.Name)
+		request := api.VolumeRestoreRequest{Cell: r.Config.Cell.ID}
+		printing := client.WithOutput(ctx, func(line string) { r.st.Info("%s", line) })
+		if _, err := c.RestoreVolume(printing, b.Name, request, func(app.VolumeProgress) {}); err != nil {
+			failures = append(failures, fmt.Errorf("%s has older data than its newest backup, until 'ltc volume restore %s' succeeds: %w",
+				b.Volume.App, b.Name, err))
+		}
+	}
+	return errors.Join(failures...)
 }
 
 // awaitApps waits while apps are starting, and names those that don't run then.

@@ -98,6 +98,11 @@ func (d *detector) appCondition(st app.Status) (c Condition, ok bool) {
 	case loops:
 		c.Rule = app.AlertCrashLoop
 		c.Summary = name + " is in a crash loop"
+		for _, in := range st.Instances {
+			if in.KeepsCrashing(d.Now) && !in.CrashingSince.IsZero() && in.CrashingSince.Before(c.Since) {
+				c.Since = in.CrashingSince
+			}
+		}
 		c.Hold = 0
 		c.Doubtful = updating && up > 0
 		if updating {
@@ -206,7 +211,7 @@ func (d *detector) checkDeploys() {
 		isCommand := of.Trigger.IsLocal() || of.Trigger == app.TriggerVariables
 		wasSeen := of.State == app.ReleaseFailed && isCommand && !of.Unattended // by the user who ran the command
 		hasFailed := of.State == app.ReleaseFailed || (of.State == app.ReleaseInterrupted && of.Unattended)
-		if decided[id] || wasSeen || (!hasFailed && of.State != app.ReleaseSucceeded) {
+		if decided[id] || of.ProjectRemoved || wasSeen || (!hasFailed && of.State != app.ReleaseSucceeded) {
 			continue
 		}
 

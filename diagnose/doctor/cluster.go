@@ -275,6 +275,8 @@ func AppProblem(st app.Status, now time.Time) (what string, up int) {
 		}
 
 		switch {
+		case in.Succeeded() && st.App.IsServer():
+			what = cmp.Or(what, fmt.Sprintf("instance %d has exited with code 0, so nothing answers at its address", in.Index))
 		case (in.Ready() || in.Succeeded()) && !in.KeepsCrashing(now):
 			running[in.Index] = true
 			if what == "" && in.Cause == app.CauseClosedPort {

@@ -55,7 +55,7 @@ func weakerProtection(a, b api.Protection) api.Protection {
 // holdsCurrentData reports whether v exists, and is neither outdated nor about to be deleted.
 func holdsCurrentData(v app.VolumeStatus) bool {
 	isGone := slices.Contains([]app.VolumeState{app.VolumeSpare, app.VolumeRemoving, app.VolumeLost}, v.State)
-	return v.Provisioned && !isGone && !v.IsSetAside()
+	return v.Provisioned && !isGone && v.IsCurrent()
 }
 
 func (in ClusterInput) volumeProtection(v app.VolumeStatus) api.ProtectionLevel {

@@ -35,6 +35,10 @@ func (ac appContext) diagnose() (well bool, verdict string, next []Suggestion) {
 		return true, in.Name() + " is paused", []Suggestion{
 			{ac.command("compose -p %s unpause %s", app.ProjectOf(a.Name), a.ServiceName()), "resumes it"},
 		}
+	case in.Succeeded() && a.IsServer():
+		return false, fmt.Sprintf("%s/%d has exited with code 0, so nothing answers at its address. It isn't started again: "+
+				"the restart policy is %s", a.Name, in.Index, a.Restart),
+			[]Suggestion{{ac.command("logs %s -n 200 --no-follow", a.Name), "shows its output"}, ac.suggestRunAgain()}
 	case in.Succeeded():
 		return true, fmt.Sprintf("%s/%d has completed, and isn't started again: the restart policy is %s",
 			a.Name, in.Index, a.Restart), []Suggestion{ac.suggestRunAgain()}

@@ -66,6 +66,18 @@ func (f Input) ErrorStreak(st app.Status) (s ErrorStreak) {
 	return s
 }
 
+// FailingApps returns the apps that answer most of their requests with errors, by project.
+func (f Input) FailingApps() map[string][]string {
+	all := map[string][]string{}
+	for _, st := range f.Apps {
+		if s := f.ErrorStreak(st); 2*s.Failed > s.Total && !s.Easing {
+			project := app.ProjectOf(st.App.Name)
+			all[project] = append(all[project], st.App.Name)
+		}
+	}
+	return all
+}
+
 // readySince returns when the oldest ready instance of an app started, or zero if none is ready. Instances that restart all
 // the time are left out, since their starts repair nothing and would hide errors forever.
 func readySince(st app.Status, now time.Time) (since time.Time) {
@@ -126,7 +138,7 @@ func (ac appContext) withServing(e Explanation) Explanation {
 
 	for _, other := range ac.Siblings(a) {
 		switch state, next := ac.outageOf(other); {
-		case state == "":
+		case state == "", other.App.Stopped && awaitsCompletion(a, other.App): // a migration that has gone back
 		case needs(a, other.App):
 			add(fmt.Sprintf("%s, which it depends on, is %s", other.App.Name, state), next)
 		case isFailing:
@@ -153,6 +165,12 @@ func (ac appContext) withServing(e Explanation) Explanation {
 func needs(a, other app.App) bool {
 	return slices.ContainsFunc(a.Origin.DependsOn, func(d app.ComposeDependency) bool {
 		return d.Service == other.ServiceName() && !d.Optional && !d.AwaitsCompletion()
+	})
+}
+
+func awaitsCompletion(a, other app.App) bool {
+	return slices.ContainsFunc(a.Origin.DependsOn, func(d app.ComposeDependency) bool {
+		return d.Service == other.ServiceName() && d.AwaitsCompletion()
 	})
 }
 

@@ -1,7 +1,8 @@
 // Package databases creates, upgrades and removes managed databases, from the templates in apply/database.
 // Each is an ordinary app with a volume, and an app.Service with the same name. Nothing here runs unless a user has asked for it.
 //
-// record.go has what is stored and the pure decisions, and upgrade.go the change to another major version.
+// record.go has what is stored and the pure decisions, upgrade.go the change to another major version, password.go the change of
+// a password, and restore.go what a backup needs.
 package databases
 
 import (
@@ -42,6 +43,9 @@ type Config struct {
 
 	// CheckEntry returns an error unless the principal of ctx may run code in an app.
 	CheckEntry func(ctx context.Context, name string, a app.App) error
+
+	// BackUp makes a backup of a volume if a plan covers it, and calls begin before that.
+	BackUp func(ctx context.Context, volume app.VolumeKey, begin func()) (hasPlan bool, err error)
 }
 
 // A Manager implements server.Databases, and is safe for concurrent use.
@@ -59,6 +63,7 @@ func Open(cfg Config) (*Manager, error) {
 
 	m := &Manager{cfg: cfg, records: records}
 	recovery.Register(cfg.Operations, m.finishChange)
+	rotationRecovery.Register(cfg.Operations, m.finishRotation)
 	for name := range records.All() {
 		m.adoptChange(name)
 	}
@@ -76,16 +81,28 @@ func (m *Manager) Templates() (all []app.DatabaseTemplate) {
 // Create implements server.Databases. It stores the record, the app and the credentials in that order, and completes an
 // earlier call that was interrupted.
 func (m *Manager) Create(ctx context.Context, name string, r api.DatabaseRequest, check server.AppCheck) error {
-	t, err := database.Find(r.Template)
-	if err != nil {
-		return err
-	}
 	unlock, err := m.lock(ctx, name)
 	if err != nil {
 		return err
 	}
 	defer m.adoptChange(name) // it may have been removed during an upgrade
 	defer unlock()
+
+	return m.create(ctx, name, request{DatabaseRequest: r}, check)
+}
+
+// A request describes a new database.
+type request struct {
+	api.DatabaseRequest
+	args []string // nil: the template's
+}
+
+// create is Create for a locked name.
+func (m *Manager) create(ctx context.Context, name string, r request, check server.AppCheck) error {
+	t, err := database.Find(r.Template)
+	if err != nil {
+		return err
+	}
 
 	now, _ := m.cfg.Scheduler.Status(name) // usually there is none
 	switch _, missing := m.cfg.Scheduler.NewestSecret(app.ServiceSecret(name)); {
@@ -160,7 +177,7 @@ func (m *Manager) countRecords(project string) (n int) {
 }
 
 func (m *Manager) createApp(
-	ctx context.Context, name string, t *database.Template, rec record, r api.DatabaseRequest, check server.AppCheck,
+	ctx context.Context, name string, t *database.Template, rec record, r request, check server.AppCheck,
 ) error {
 	wanted := rec.Versions[0].DatabaseVersion
 	wanted.Image = database.ChooseImage(wanted.Image, r.Image)
@@ -169,6 +186,9 @@ func (m *Manager) createApp(
 		return err
 	}
 
+	if r.args != nil {
+		a.Args = r.args
+	}
 	a.MemoryMB = r.MemoryMB
 	if m.cfg.Scheduler.Project(app.ProjectOf(name)).Quota.MemoryMB != nil {
 		a.MemoryMB = cmp.Or(r.MemoryMB, t.QuotaMemoryMB)
@@ -177,16 +197,20 @@ func (m *Manager) createApp(
 		return err
 	}
 
-	a, major, err := m.resolve(ctx, t, a)
+	if a, err = m.pin(ctx, a); err != nil {
+		return err
+	}
+	found, err := m.identify(ctx, t, a)
 	if err != nil {
 		return err
 	}
-	if wanted.Major != "" && wanted.Major != major {
+	if (wanted.Major != "" && wanted.Major != found.Major) || database.SortsDifferently(wanted.Variant, found.Variant) {
 		return app.Conflict("%s still has the data of %s %s, which %s can't use: create it with an image of that version and then upgrade it, "+
-			"or delete the data with 'ltc service remove %[1]s --delete-data'", name, t.Name, wanted.Major, a.Image)
+			"or delete the data with 'ltc service remove %[1]s --delete-data'", name, t.Name, describe(wanted), a.Image)
 	}
 
-	wanted.Major = major
+	wanted.Major = found.Major
+	wanted.Variant = found.Variant
 	_, existed := m.records.Get(name)
 	if err := m.records.Put(name, rec.withCurrent(pinned(wanted, a))); err != nil {
 		return err
@@ -197,25 +221,42 @@ func (m *Manager) createApp(
 	return err
 }
 
-// resolve pins the image of a, and returns the engine's major version in it.
-func (m *Manager) resolve(ctx context.Context, t *database.Template, a app.App) (_ app.App, major string, err error) {
-	if a, _, err = m.cfg.Images.Pin(ctx, images.OwnerApp+a.Name, a); err != nil { // unused logins are pruned
-		return a, "", err
+// describe returns the version of the engine in v, such as "17 on Alpine".
+func describe(v app.DatabaseVersion) string {
+	if v.Variant == "" {
+		return cmp.Or(v.Major, "unknown")
 	}
-	if a, err = m.cfg.Images.WithConfig(ctx, a); err != nil {
-		return a, "", err
-	}
-	major, err = m.majorOf(ctx, t, a)
-	return a, major, err
+	return cmp.Or(v.Major, "unknown") + " on " + v.Variant
 }
 
-func (m *Manager) majorOf(ctx context.Context, t *database.Template, a app.App) (string, error) {
+// pin returns a with its image pinned.
+func (m *Manager) pin(ctx context.Context, a app.App) (app.App, error) {
+	a, _, err := m.cfg.Images.Pin(ctx, images.OwnerApp+a.Name, a) // unused logins are pruned
+	if err != nil {
+		return a, err
+	}
+	return m.cfg.Images.WithConfig(ctx, a)
+}
+
+// resolve returns the version, without a volume, that the image of a has now.
+func (m *Manager) resolve(ctx context.Context, t *database.Template, a app.App) (version, error) {
+	a, err := m.pin(ctx, a)
+	if err != nil {
+		return version{}, err
+	}
+	v, err := m.identify(ctx, t, a)
+	return pinned(v, a), err
+}
+
+// identify returns the major version and the variant of the pinned image of a.
+func (m *Manager) identify(ctx context.Context, t *database.Template, a app.App) (app.DatabaseVersion, error) {
 	config, err := m.cfg.Images.ConfigOf(ctx, a)
 	image := database.Image{Name: a.Image, Env: config.Env}
 	if other := database.ForImage(image); other != nil && other != t {
-		return "", app.Invalid("the image %s has %s, but %s is a %s database: choose another image", a.Image, other.Name, a.Name, t.Name)
+		return app.DatabaseVersion{}, app.Invalid("the image %s has %s, but %s is a %s database: choose another image",
+			a.Image, other.Name, a.Name, t.Name)
 	}
-	return t.Major(image), err
+	return app.DatabaseVersion{Major: t.Major(image), Variant: t.Variant(image)}, err
 }
 
 // Remove implements server.Databases.
@@ -289,6 +330,7 @@ func (m *Manager) CheckUpdate(ctx context.Context, now, next app.App) error {
 		return nil
 	}
 
+	isChanged := func(key string) bool { return next.Env[key] != now.Env[key] }
 	s, err := m.load(now.Name)
 	switch {
 	case err != nil:
@@ -300,17 +342,39 @@ func (m *Manager) CheckUpdate(ctx context.Context, now, next app.App) error {
 	case volumeAt(next, s.template.DataPath) != volumeAt(now, s.template.DataPath):
 		return app.Invalid("%s is a database, and needs its volume at %s: 'ltc service import %[1]s FILE' replaces its data",
 			now.Name, s.template.DataPath)
+	case slices.ContainsFunc(keysWith(now.Env, s.Variables[database.PasswordVariable]), isChanged):
+		return app.WithRemedies(app.Invalid("that would change the password of %s, but not the URL that its apps have", now.Name),
+			app.NewRemedy("changes both", "service", "password", now.Name))
 	case next.Image == now.Image && cmp.Or(next.Digest, now.Digest) == now.Digest:
 		return nil
 	}
 
-	major, err := m.majorOf(ctx, s.template, next)
-	if was := s.Versions[0].Major; err == nil && major != was {
-		return app.WithRemedies(
-			app.Invalid("%s isn't the major version that wrote the data of %s (%s)", next.Image, now.Name, cmp.Or(was, "unknown")),
-			app.NewRemedy("converts the data, and keeps the original", "service", "upgrade", now.Name, next.Image))
+	return m.checkImage(ctx, s, next)
+}
+
+// checkImage returns an error unless the image of next can take over the files of a service.
+func (m *Manager) checkImage(ctx context.Context, s service, next app.App) error {
+	found, err := m.identify(ctx, s.template, next)
+	if err != nil {
+		return err
 	}
-	return err
+
+	was := s.Versions[0].DatabaseVersion
+	if was.Variant == "" { // version 0.3.0 didn't record it
+		running, _ := m.identify(ctx, s.template, s.status.App) // without the image, its tag still tells
+		was.Variant = running.Variant
+	}
+
+	upgrade := app.NewRemedy("converts the data, and keeps the original", "service", "upgrade", next.Name, next.Image)
+	switch {
+	case found.Major != was.Major:
+		return app.WithRemedies(
+			app.Invalid("%s isn't the major version that wrote the data of %s (%s)", next.Image, next.Name, cmp.Or(was.Major, "unknown")), upgrade)
+	case found.Variant != was.Variant:
+		return app.WithRemedies(app.Invalid("%s (%s) may sort text differently than the image of %s (%s), which would corrupt its indexes",
+			next.Image, describe(found), next.Name, describe(was)), upgrade)
+	}
+	return nil
 }
 
 // Server implements server.Databases.
@@ -342,6 +406,24 @@ type service struct {
 	record
 	template *database.Template
 	status   app.Status
+}
+
+// checkReady returns an ErrConflict unless s is settled and running, as it has to be for a purpose.
+func (s service) checkReady(purpose string) error {
+	name := s.status.App.Name
+	state := s.status.ServerState()
+	switch {
+	case s.Change != nil:
+		return errBusy(name)
+	case state == "ready":
+		return nil
+	}
+
+	remedy := app.NewRemedy("says why", "explain", name)
+	if s.status.App.Stopped {
+		remedy = app.NewRemedy("starts it", "start", name)
+	}
+	return app.WithRemedies(app.Conflict("%s is %s, and has to be running for %s", name, state, purpose), remedy)
 }
 
 func (m *Manager) load(name string) (s service, err error) {

@@ -92,7 +92,7 @@ func (m *Manager) withNewPassword(ctx context.Context, parent service, a app.App
 	return fresh, variables, err
 }
 
-// CheckRefresh returns an ErrConflict if a database of the fork p couldn't use the data of its parent's database.
+// CheckRefresh returns an ErrConflict if a database of the fork p couldn't follow its parent's database.
 func (m *Manager) CheckRefresh(p app.Project) error {
 	all := m.records.All()
 	for name, parent := range all {
@@ -101,11 +101,46 @@ func (m *Manager) CheckRefresh(p app.Project) error {
 			continue
 		}
 
-		sameVersion := own.Versions[0].Volume == parent.Versions[0].Volume && own.Versions[0].Major == parent.Versions[0].Major
-		if !sameVersion || !maps.Equal(own.Variables, parent.Variables) || own.Change != nil || parent.Change != nil {
-			return app.Conflict("the database %s or its fork has been upgraded or created again, so the data wouldn't fit: "+
+		current := own.Versions[0]
+		isOfParent := func(v version) bool { return v.Volume == current.Volume && v.Major == current.Major }
+		switch {
+		case own.Change != nil || parent.Change != nil:
+			return errBusy(name)
+		case own.Template != parent.Template || !slices.ContainsFunc(parent.Versions, isOfParent):
+			return app.Conflict("the fork of the database %s has a version that its parent never had, so the data wouldn't fit: "+
 				"remove the fork %s, and create it again", name, p.Name)
 		}
 	}
 	return nil
+}
+
+// Refresh returns the apps of the fork p, which has just got its parent's data, with the versions that can read that. Its databases keep
+// their own passwords. Refresh doesn't modify apps.
+func (m *Manager) Refresh(ctx context.Context, p app.Project, apps []app.App) ([]app.App, error) {
+	apps = slices.Clone(apps)
+	for i, a := range apps {
+		name, _ := app.SplitName(a.Name)
+		own, hasRecord := m.records.Get(a.Name)
+		parent, missing := m.load(app.JoinName(name, p.Fork.Parent))
+		if !a.IsDatabase() || !hasRecord || missing != nil {
+			continue
+		}
+
+		current := parent.Versions[0]
+		if !maps.Equal(own.Variables, parent.Variables) {
+			fresh, err := parent.template.App(ctx, a.Name, current.DatabaseVersion, own.Variables)
+			if err != nil {
+				return nil, err
+			}
+			a = withStartupOf(a, fresh)
+		}
+		if volumeAt(a, parent.template.DataPath) != current.Volume {
+			a = serving(parent.template, a, current, &change{Args: a.Args})
+			if err := m.save(a.Name, own.withCurrent(current)); err != nil {
+				return nil, err
+			}
+		}
+		apps[i] = a
+	}
+	return apps, nil
 }

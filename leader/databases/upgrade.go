@@ -11,7 +11,6 @@ import (
 
 	"lattice/api/server"
 	"lattice/app"
-	"lattice/app/sessions"
 	"lattice/apply/database"
 	"lattice/leader/rollout"
 	"lattice/operations"
@@ -20,7 +19,7 @@ import (
 // An upgrade is three ordinary updates of the app:
 //
 //  1. The old version restarts without clients, and dumps everything to a temporary volume.
-//  2. The new version starts without clients on a new volume, and loads the dump.
+//  2. The new version starts without clients on a new volume, and loads the dump. The volume's copies then have to catch up.
 //  3. settle lets the clients back in.
 //
 // The new version only becomes the record's current one after step 2, so step 3 also undoes an upgrade that has failed,
@@ -39,15 +38,8 @@ var recovery = operations.Recovery[goal]{Kinds: []app.OperationKind{app.Operatio
 // Upgrade implements server.Databases.
 func (m *Manager) Upgrade(ctx context.Context, name, image string, check server.AppCheck, step func(string)) error {
 	return m.changeVersion(ctx, name, func(s service) error {
-		if s.Change != nil {
-			return errBusy(name)
-		}
-		if state := s.status.ServerState(); state != "ready" {
-			remedy := app.NewRemedy("says why", "explain", name)
-			if s.status.App.Stopped {
-				remedy = app.NewRemedy("starts it", "start", name)
-			}
-			return app.WithRemedies(app.Conflict("%s is %s, and has to be running for an upgrade", name, state), remedy)
+		if err := s.checkReady("an upgrade"); err != nil {
+			return err
 		}
 
 		next := s.status.App
@@ -55,19 +47,21 @@ func (m *Manager) Upgrade(ctx context.Context, name, image string, check server.
 		if err := check(s.status.App, next); err != nil {
 			return err
 		}
-		next, major, err := m.resolve(ctx, s.template, next)
+		to, err := m.resolve(ctx, s.template, next)
 		if err != nil {
 			return err
 		}
-		if major == "" && s.Versions[0].Major != "" {
+		if to.Major == "" && s.Versions[0].Major != "" {
 			return app.Invalid("%s doesn't say which version of %s it has: use an image that is based on the official one", next.Image, s.Template)
 		}
-		if next.Image == s.status.App.Image && major == s.Versions[0].Major {
+
+		next.Digest = to.Digest
+		if next.Image == s.status.App.Image && m.checkImage(ctx, s, next) == nil {
 			return app.WithRemedies(app.Invalid("%s already runs %s", name, next.Image),
 				app.NewRemedy("gets its newest minor version", "update", name, "--pull"))
 		}
 
-		failure := m.transfer(ctx, s, pinned(app.DatabaseVersion{Major: major}, next), step)
+		failure := m.transfer(ctx, s, to, step)
 		if failure != nil {
 			step("That has failed, so the upgrade is being undone")
 		}
@@ -81,7 +75,7 @@ func (m *Manager) Upgrade(ctx context.Context, name, image string, check server.
 			return app.WithRemedies(app.Conflict("the data was converted, but %v", err),
 				app.NewRemedy("returns to the old version", "service", "rollback", name))
 		}
-		return nil
+		return m.confirmChange(ctx, name, step)
 	})
 }
 
@@ -113,7 +107,7 @@ func (m *Manager) RollBack(ctx context.Context, name string, step func(string)) 
 		if err := m.settle(ctx, name, step); err != nil {
 			return app.Conflict("the rollback of %s failed, and all its data is kept: %v", name, err)
 		}
-		return nil
+		return m.confirmChange(ctx, name, step)
 	})
 }
 
@@ -150,6 +144,7 @@ func (m *Manager) hasChange(name string) bool {
 func (m *Manager) transfer(ctx context.Context, s service, to version, step func(string)) error {
 	name, from := s.status.App.Name, s.Versions[0]
 	volumes := m.volumesOf(name)
+	copies := currentCopies(volumes[from.Volume], time.Now())
 	to.Volume = s.freeVolume("data", volumes)
 	c := &change{From: from.Volume, Args: s.status.App.Args, To: to, StoreID: m.cfg.StoreID}
 	c.Scratch = []string{s.freeVolume("upgrade", volumes), to.Volume}
@@ -188,9 +183,13 @@ func (m *Manager) transfer(ctx context.Context, s service, to version, step func
 	if err != nil {
 		return err
 	}
+	filled := m.volumesOf(name)[to.Volume]
 	step("Loading the data")
 	if err := db.Load(ctx, app.UpgradeDir); err != nil {
 		return fmt.Errorf("load the data into %s: %w", to.Image, err)
+	}
+	if err := m.awaitCopies(ctx, filled, copies, step); err != nil {
+		return err
 	}
 
 	s.Change = &change{From: c.From, Args: c.Args, Scratch: c.Scratch[:1]}
@@ -269,10 +268,7 @@ func (m *Manager) start(ctx context.Context, name string, edit func(app.App) app
 		return nil, err
 	}
 
-	open := func(ctx context.Context, r sessions.Request) (sessions.Conn, error) {
-		return m.cfg.Sessions.Open(ctx, ctx, sessions.Spec{Actor: app.ActorFromContext(ctx), Target: *ready, Request: r})
-	}
-	return &database.Server{App: a, Template: s.template, Open: open}, nil
+	return m.serverIn(a, s.template, *ready), nil
 }
 
 // readyInstance returns the instance that runs the revision of a, nil if that takes longer, or why there won't be one.

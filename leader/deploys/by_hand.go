@@ -24,6 +24,7 @@ type appEdit struct {
 	change func() (app.App, error)
 
 	neverWaits bool // it is urgent, or changes nothing
+	isVerified bool // it makes a new version, which must not break a page
 }
 
 // isByHand reports whether a request is a user's own, rather than a part of a deploy or of other work.
@@ -41,6 +42,10 @@ func (r *Runner) editApp(ctx context.Context, e appEdit) (app.App, error) {
 	l, err := r.claimEdit(ctx, e)
 	if err != nil {
 		return app.App{}, err
+	}
+
+	if e.isVerified {
+		r.notePages(ctx, l)
 	}
 
 	changed := entry{subject: subject{ofApp, e.name}, Grants: r.grantsFor(l.rec.Release)}
@@ -110,7 +115,8 @@ func (r *Runner) recordEdit(l *runningRelease, e entry) error {
 	return l.op.End(r.save(&rec, &l.output, rows))
 }
 
-// watchEdit ends the release of an edit with its rollout. Only a cancellation undoes it, since a rollout that fails goes back by itself.
+// watchEdit ends the release of an edit with its rollout. Only a cancellation or a broken page undoes it, since a rollout that
+// fails goes back by itself.
 func (r *Runner) watchEdit(ctx context.Context, l *runningRelease) {
 	l.endTurn() // a canary may wait for days
 
@@ -122,7 +128,11 @@ func (r *Runner) watchEdit(ctx context.Context, l *runningRelease) {
 	if err == nil && slices.ContainsFunc(l.seal().apps(), r.wasSuperseded) {
 		err = errSuperseded
 	}
-	r.finish(l, err)
+	if err != nil {
+		r.finish(l, err)
+		return
+	}
+	r.conclude(l, nil)
 }
 
 var errSuperseded = errors.New("the app was changed again before this version had been rolled out")

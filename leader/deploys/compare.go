@@ -90,7 +90,7 @@ func (r *Runner) PlanRollBack(
 	}
 	if req.RestoreData {
 		first := p.snapshots[0]
-		planned.Warnings = append(planned.Warnings, fmt.Sprintf(
+		planned.Warnings = append(planned.Warnings, p.part.String(), fmt.Sprintf(
 			"The volumes go back to the snapshot from before release %d, which began %s ago. "+
 				"That undoes all later writes. The replaced data is kept as another snapshot.", first.Number, human.Age(time.Since(first.CreatedAt))))
 	}

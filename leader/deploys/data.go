@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"lattice/app"
@@ -12,10 +13,12 @@ import (
 // Snapshots takes and restores the snapshots of releases; see volumesnapshots.Keeper.
 type Snapshots interface {
 	BeginRelease(ctx context.Context, project string, uses []app.DataUse, unattended bool) (app.ReleaseSnapshot, func(), error)
+	ChoosePart(apps []string, all []app.ReleaseSnapshot, only []string, remedy func(part string) app.Remedy) (app.RestorePart, error)
 	RestoreRelease(ctx context.Context, d app.Release, all []app.ReleaseSnapshot, apps []string, goBack func() error) error
 }
 
-// protectData takes the snapshots of a release that has yet to change anything. A call after a successful one does nothing.
+// protectData takes the snapshots of a release that has yet to change anything, and notes its pages. A call after a successful one
+// does nothing.
 func (r *Runner) protectData(ctx context.Context, l *runningRelease, uses []app.DataUse) error {
 	rec := l.record()
 	if len(uses) == 0 {
@@ -36,6 +39,7 @@ func (r *Runner) protectData(ctx context.Context, l *runningRelease, uses []app.
 		return err
 	}
 
+	r.notePages(ctx, l)
 	isUnattended := rec.Trigger == app.TriggerUpdate || rec.Trigger == app.TriggerGit
 	taken, end, err := r.cfg.Snapshots.BeginRelease(ctx, rec.Project, uses, isUnattended)
 	if err != nil {
@@ -48,7 +52,7 @@ func (r *Runner) protectData(ctx context.Context, l *runningRelease, uses []app.
 		rec.Snapshot = taken
 		rec.OnChangedData = isRetry
 	})
-	if taken.Name == "" {
+	if taken.Name == "" && len(l.record().Pages) == 0 {
 		return nil
 	}
 	return r.saveLive(l)
@@ -259,12 +263,15 @@ func chooseSnapshots(target record, laterNewestFirst []record) (chosen []record,
 
 // restoreData rolls the volumes back, together with the changes that goBack makes to the apps.
 func (r *Runner) restoreData(ctx context.Context, l *runningRelease, p rollback, goBack func() error) error {
-	all := earliestSnapshots(p.snapshots, nil)
+	all := p.part.Snapshots
 	err := r.cfg.Snapshots.RestoreRelease(ctx, l.record().Release, all, p.target.Members, goBack)
 	switch isStored := r.confirmRestore(l); {
 	case err == nil:
-		l.printf("The data is back at the snapshot %s from before release %d. The replaced data is kept as another snapshot.",
-			all[0].Name, p.snapshots[0].Number)
+		l.printf("The data in %s is back at the snapshot %s from before release %d. The replaced data is kept as another snapshot.",
+			strings.Join(p.part.GoesBack, ", "), all[0].Name, p.snapshots[0].Number)
+		if len(p.part.Stays) > 0 {
+			l.printf("warning: the data in %s stays as it is", strings.Join(p.part.Stays, ", "))
+		}
 	case isStored && ctx.Err() == nil: // an undo would let the later version migrate the data again
 		l.printf("warning: %v", err)
 	default:

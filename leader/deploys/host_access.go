@@ -64,7 +64,7 @@ func (r *Runner) checkCancel(who app.Principal, l *runningRelease) error {
 	}
 
 	project := r.cfg.Scheduler.Project(d.Project)
-	for _, p := range planUndo(l.content().journal, r.appNow, d.Trigger.IsLocal(), nil) {
+	for _, p := range planUndo(l.content().journal, r.appNow, nil, d.Trigger.IsLocal(), nil) {
 		var err error
 		switch {
 		case p.recreate:

@@ -304,7 +304,8 @@ func (t trackedApps) Update(ctx context.Context, a app.App, o app.RolloutOptions
 			return update()
 		}
 		isSame := !pull && len(appdiff.Diff(now.WithDefaults(), a.Inherit(*now))) == 0
-		return t.r.editApp(ctx, appEdit{name: a.Name, verb: "update", change: update, neverWaits: isSame})
+		isNewVersion := pull || !now.WithDefaults().Spec.Equal(a.Inherit(*now).Spec)
+		return t.r.editApp(ctx, appEdit{name: a.Name, verb: "update", change: update, neverWaits: isSame, isVerified: isNewVersion})
 	}
 
 	if err := t.r.trackBuiltImage(ctx, app.ProjectOf(a.Name), a.Image); err != nil {

@@ -56,8 +56,52 @@ func (r *Runner) RemoveProject(ctx context.Context, project string, volumes []st
 	return r.onProject(ctx, project, func(ctx context.Context, e *apply.Env, p inspect.ProjectContents) error {
 		p.Volumes = slices.DeleteFunc(p.Volumes, func(v app.VolumeStatus) bool { return !slices.Contains(volumes, v.ID) })
 		projectRecovery.Checkpoint(ctx, namesIn(p))
-		return control.RemoveAll(ctx, e, p, len(p.Volumes) > 0)
+		return r.removeAll(ctx, e, p)
 	})
+}
+
+// removeAll removes the contents of a project, and then what only served those: its previews, the images that were built for it, and
+// the alerts about its releases.
+func (r *Runner) removeAll(ctx context.Context, e *apply.Env, p inspect.ProjectContents) error {
+	if err := control.RemoveAll(ctx, e, p, len(p.Volumes) > 0); err != nil {
+		return err
+	}
+
+	previews, err := r.cfg.RemovePreviews(ctx, p.Name)
+	for _, name := range previews {
+		e.Progress.Info(" Fork %s Removed", name)
+	}
+	if err != nil {
+		return err
+	}
+
+	built, err := r.markRemoved(p.Name)
+	if err != nil { // the removal itself matters most when the brain's disk is full
+		e.Progress.Warn("alerts about its releases may stay: %v", err)
+	}
+	pruned, err := r.cfg.Registry.PruneBuilt(ctx, p.Name, built)
+	if err != nil {
+		e.Progress.Warn("the images that were built for it stay: %v", err)
+	}
+	for _, image := range pruned.Images {
+		e.Progress.Info(" Image %s Removed", image.Name)
+	}
+	return nil
+}
+
+// markRemoved records in the releases of a project that it was removed, and returns the digests of the images that they have built.
+func (r *Runner) markRemoved(project string) (built []string, err error) {
+	err = r.records.Change(func(changes map[string]*record) error {
+		for _, rec := range r.historyOf(project) {
+			built = append(built, rec.Built...)
+			if rec.Ended() && !rec.ProjectRemoved {
+				rec.ProjectRemoved = true
+				changes[rec.ID] = &rec
+			}
+		}
+		return nil
+	})
+	return built, err
 }
 
 // finishRemoval removes what is left of the contents that a removal has begun with, and nothing that was created since.
@@ -70,7 +114,7 @@ func (r *Runner) finishRemoval(ctx context.Context, project string, listed api.P
 		if p.Repository != listed.Repository {
 			p.Repository = ""
 		}
-		return control.RemoveAll(ctx, e, p, len(p.Volumes) > 0)
+		return r.removeAll(ctx, e, p)
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/apply/probe"
 	"lattice/internal/table"
 )
 
@@ -43,6 +44,12 @@ type record struct {
 	UndoneForApp  bool `json:"undone_for_app,omitempty"`  // an app's rollback has restored the data from before it
 
 	KeptJobs []string `json:"kept_jobs,omitempty"` // the one-shot services that stayed at a newer version when the others went back
+
+	Built []string `json:"built,omitempty"` // the digests of images that it has built
+
+	// Until its watch is over:
+	Pages             []probe.Page `json:"pages,omitempty"`               // that worked before it
+	HasUncheckedPages bool         `json:"has_unchecked_pages,omitempty"` // one of them gave no answer at its end
 
 	// Until the release has ended:
 	Planned []string      `json:"planned,omitempty"` // the apps to create or update

@@ -68,7 +68,7 @@ func TestPlanReversal(t *testing.T) {
 		"still rolling out":       {old, database, version("new", withVolume, rolling), "back settings"},
 		"the same image, on data": {next, database, database, "back settings"},
 	} {
-		if got := planReversal(changeOf("web", tt.before, tt.written), tt.now, false).words(); got != tt.want {
+		if got := planReversal(changeOf("web", tt.before, tt.written), tt.now, false, false).words(); got != tt.want {
 			t.Errorf("%s: got %q, want %q", name, got, tt.want)
 		}
 	}
@@ -91,7 +91,7 @@ func TestWhenNewAppsStay(t *testing.T) {
 	} {
 		j := journal{tt.other, changeOf("new", nil, database)}
 		for isLocal, want := range map[bool]string{true: tt.local, false: tt.brain} {
-			plans := planUndo(j, func(name string) *app.App { return j[j.index(subject{ofApp, name})].After.App }, isLocal, nil)
+			plans := planUndo(j, func(name string) *app.App { return j[j.index(subject{ofApp, name})].After.App }, nil, isLocal, nil)
 			if got := plans[0].words() + ", " + plans[1].words(); got != want {
 				t.Errorf("%s, local %v: got %q, want %q", name, isLocal, got, want)
 			}
@@ -156,7 +156,7 @@ func TestUnfinishedDeployOfVersion020(t *testing.T) {
 	if err := json.Unmarshal([]byte(stored), &rec); err != nil {
 		t.Fatal(err)
 	}
-	if got := planReversal(entry{Before: rec.Before[0].state}, version("new"), false).words(); got != "back settings" {
+	if got := planReversal(entry{Before: rec.Before[0].state}, version("new"), false, false).words(); got != "back settings" {
 		t.Errorf("got %q, want it to go back", got)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"lattice/app"
 	"lattice/app/appdiff"
@@ -27,9 +28,12 @@ type rollback struct {
 	surplus []string // the apps that later releases have added
 	notes   []string
 
-	prepared  []string // the apps for which mountsIntoChangedApp is true
-	oneShots  []string // the apps that stay at a later revision, so as not to run again
+	prepared []string // the apps for which mountsIntoChangedApp is true
+	oneShots []string // the apps that stay at a later revision, so as not to run again
+	jobs     []string // those among apps that go back without being run; see jobsOf
+
 	snapshots []record // for RestoreData, see chooseSnapshots
+	part      app.RestorePart
 }
 
 // chooseTarget returns the release with a number. For 0, that is the release before the last change of a source. A rollback
@@ -116,6 +120,9 @@ func (r *Runner) planRollback(req app.ProjectRollback) (p rollback, err error) {
 		if p.snapshots, err = chooseSnapshots(p.target, p.undone); err != nil {
 			return p, err
 		}
+		if p.part, err = r.choosePart(p); err != nil {
+			return p, err
+		}
 	}
 
 	then, err := r.contentOf(p.target.ID)
@@ -129,14 +136,42 @@ func (r *Runner) planRollback(req app.ProjectRollback) (p rollback, err error) {
 	p.source = then.source
 	read := func(s subject) state { return r.read(req.Project, s) }
 	p.planOthers(later, read)
-	p.planApps(then.apps, later, read, r.cfg.Scheduler.WithConversions)
+	p.planApps(then.apps, later, read, r.asOfToday)
 	for _, e := range p.apps {
+		if e.Before.Running && slices.Contains(p.jobs, e.Name) {
+			return p, app.WithRemedies(app.Conflict("nothing was rolled back, because %s is still running, and has to end first", e.Name),
+				app.NewRemedy("stops it halfway", "stop", e.Name))
+		}
+
 		now := cmp.Or(e.Before.App, &app.App{})
 		if err := r.cfg.Scheduler.CheckRestore(*now, *e.After.App); err != nil { // before another app has gone back in vain
 			return p, err
 		}
 	}
 	return p, nil
+}
+
+// asOfToday returns an earlier version of an app with what a rollback leaves alone: where its data is, and which databases it has.
+func (r *Runner) asOfToday(earlier app.App) app.App {
+	if now := r.appNow(earlier.Name); now != nil {
+		earlier = r.cfg.Scheduler.WithDatabasesOf(*now, earlier)
+	}
+	return r.cfg.Scheduler.WithConversions(earlier)
+}
+
+// choosePart returns the data that a rollback restores. Only the apps of the undone releases and their dependencies can have changed any.
+func (r *Runner) choosePart(p rollback) (app.RestorePart, error) {
+	var changed []string
+	for _, rec := range p.snapshots {
+		changed = append(changed, rec.Apps...)
+	}
+	changed = slices.DeleteFunc(changed, func(name string) bool { return !slices.Contains(p.target.Members, name) })
+
+	remedy := func(part string) app.Remedy {
+		number := strconv.Itoa(p.target.Number)
+		return app.NewRemedy("rolls back that part", "rollback", "--project", p.Project, number, "--restore-data", "--only", part)
+	}
+	return r.cfg.Snapshots.ChoosePart(changed, earliestSnapshots(p.snapshots, nil), p.Only, remedy)
 }
 
 // findUndone sets p.undone, and returns the changes that the rollback takes back, newest first.
@@ -183,7 +218,7 @@ func (p *rollback) planOthers(later journal, read func(subject) state) {
 }
 
 // planApps plans the way back to the apps of the target. It needs the result of planOthers.
-func (p *rollback) planApps(apps []app.App, later journal, read func(subject) state, withConversions func(app.App) app.App) {
+func (p *rollback) planApps(apps []app.App, later journal, read func(subject) state, asOfToday func(app.App) app.App) {
 	for _, then := range apps {
 		s := subject{ofApp, then.Name}
 		now := read(s)
@@ -191,7 +226,7 @@ func (p *rollback) planApps(apps []app.App, later journal, read func(subject) st
 		if now.App != nil {
 			want = rewind(*now.App, then, later)
 		}
-		want = withConversions(want)
+		want = asOfToday(want)
 
 		want.SecretVersions = map[string]string{}
 		for _, name := range want.UsedSecrets() {
@@ -202,11 +237,17 @@ func (p *rollback) planApps(apps []app.App, later journal, read func(subject) st
 			}
 		}
 
+		isJob := isOneShot(then, apps) || (now.Done && later.foundFinished(s))
 		switch {
 		case now.App != nil && len(appdiff.Diff(*now.App, want)) == 0:
 		case now.App != nil && now.App.ApplySet != then.ApplySet:
 			p.notes = append(p.notes, then.Name+" stays as it is, because another source has deployed it since.")
-		case isOneShot(then, apps), now.Done && later.foundFinished(s):
+		case isJob && then.Compose:
+			want.Stopped = true
+			p.notes = append(p.notes, then.Name+" goes back without being run. It next runs when the project is started or deployed.")
+			p.jobs = append(p.jobs, then.Name)
+			p.apps = append(p.apps, entry{subject: s, Before: now, After: &state{App: &want}})
+		case isJob:
 			p.notes = append(p.notes, then.Name+" stays as it is, so that its old version doesn't run again.")
 			p.oneShots = append(p.oneShots, then.Name)
 		default:
@@ -348,6 +389,7 @@ func (r *Runner) RollBack(ctx context.Context, req app.ProjectRollback, check fu
 		rec.Planned = append(rec.Planned, e.Name)
 	}
 	rec.Apps = slices.Concat(rec.Planned, p.surplus)
+	rec.Planned = slices.DeleteFunc(rec.Planned, func(name string) bool { return slices.Contains(p.jobs, name) }) // they stay stopped
 
 	l.source = p.source
 	err = r.launch(l, func(ctx context.Context, l *runningRelease) {
@@ -411,7 +453,12 @@ func (r *Runner) goBack(ctx context.Context, l *runningRelease, p rollback) erro
 			return err
 		}
 	}
-	return removeSurplus()
+	if err := removeSurplus(); err != nil {
+		return err
+	}
+
+	r.reportPages(ctx, l)
+	return nil
 }
 
 // awaitStart waits until an app that was created again has an instance that runs or has completed.
@@ -439,6 +486,12 @@ func (r *Runner) awaitStart(ctx context.Context, name string) error {
 
 // restoreEntries makes the changes of a rollback. It only calls removeSurplus if one of them needs that.
 func (r *Runner) restoreEntries(ctx context.Context, l *runningRelease, p rollback, removeSurplus func() error) error {
+	for _, name := range p.jobs {
+		if err := r.journaled(l, appSubjects(name), func() error { return r.stopJob(ctx, name) }); err != nil {
+			return fmt.Errorf("stop %s: %w", name, err)
+		}
+	}
+
 	var blocked journal
 	for _, e := range slices.Concat(p.others, p.apps) {
 		err := r.restoreEntry(ctx, l, e)

@@ -30,6 +30,7 @@ import (
 	"lattice/app"
 	"lattice/app/fork"
 	"lattice/app/human"
+	"lattice/app/sessions"
 	"lattice/apply"
 	"lattice/apply/source"
 	"lattice/internal/diskspace"
@@ -103,6 +104,11 @@ type Config struct {
 	// CheckApp and CheckSecret return an error unless the principal of ctx can restore an app, or change a secret.
 	CheckApp    func(ctx context.Context, now, earlier app.App) error
 	CheckSecret func(ctx context.Context, name string) error
+
+	OpenSession func(context.Context, sessions.Spec) (sessions.Conn, error) // checks no rights
+
+	// RemovePreviews removes the forks that Lattice has made of a project, and returns their names.
+	RemovePreviews func(ctx context.Context, project string) ([]string, error)
 
 	DomainURL func() string // see provided.DomainURL
 

@@ -265,6 +265,10 @@ func (r *Runner) conclude(l *runningRelease, err error) {
 		r.fail(l, err)
 		return
 	}
+	if err := r.verify(l); err != nil {
+		r.fail(l, err)
+		return
+	}
 	if err := r.commitVariables(l); err != nil {
 		r.fail(l, err)
 		return
@@ -285,7 +289,7 @@ func (r *Runner) fail(l *runningRelease, err error) {
 		r.awaitRollouts(r.undo(l))
 		r.adviseOnData(l)
 		r.awaitMigrations(l, errors.Is(err, errClientLeft))
-		err = r.withStrandedApps(l, err)
+		err = r.withBrokenPages(l, r.withStrandedApps(l, err))
 	}
 
 	if r.term.Err() != nil {
@@ -323,6 +327,7 @@ func (r *Runner) finish(l *runningRelease, err error) app.Release {
 		rec.State = app.ReleaseFailed
 		rec.Error = excerpt(err.Error(), maxErrorBytes)
 		rec.Temporary = isTemporary(err) && !rec.Unattended
+		rec.Pages = nil
 		c.source = nil
 		r.restoreVariables(rec.Release)
 	}

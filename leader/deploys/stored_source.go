@@ -209,13 +209,22 @@ func (c *child) environment(commit string) map[string]string {
 	return env
 }
 
-// variablesAdvice returns a line to append to an error that a missing variable may have caused, or "".
+// variablesAdvice returns a line to append to an error that shows a missing variable, or "".
 func (c *child) variablesAdvice(err error) string {
-	f, ok := errors.AsType[*apply.Failure](err)
-	hasNotStarted := ok && f.Kind == apply.Failed && (c.Deploy.Commit != "" || c.Deploy.Trigger == app.TriggerPush)
-	lacksValue := errors.Is(err, compose.ErrEnvFile) || strings.Contains(err.Error(), "required variable") // in compose-go's words
-	if c.StoredSource != nil || c.Preview || !(hasNotStarted || lacksValue) {
+	if c.StoredSource != nil || c.Preview {
 		return ""
 	}
-	return fmt.Sprintf("\nIf it needs a variable, run 'ltc env set --project %s NAME=VALUE', and deploy again.", c.Deploy.Project)
+	if errors.Is(err, compose.ErrEnvFile) {
+		return fmt.Sprintf("\nIf it needs a variable, run 'ltc env set --project %s NAME=VALUE', and deploy again.", c.Deploy.Project)
+	}
+
+	names := missingVariables(apply.FailureText(err), c.Variables.Env())
+	if m := requiredVariable.FindStringSubmatch(err.Error()); m != nil {
+		names = m[1:]
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("\nIt seems to lack a variable: run 'ltc env set --project %s %s=VALUE', and deploy again.",
+		c.Deploy.Project, strings.Join(names, "=VALUE "))
 }

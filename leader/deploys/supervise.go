@@ -173,6 +173,8 @@ func (r *Runner) checkSucceeded(id string) error {
 	switch d, _ := r.Release(id); {
 	case !d.Ended():
 		return cmp.Or(unsaved, errStopping)
+	case d.State == app.ReleaseFailed:
+		return app.Conflict("release %d of %s has failed: %s", d.Number, d.Project, d.Error)
 	case d.State != app.ReleaseSucceeded:
 		return errEnded(d)
 	}

@@ -80,6 +80,8 @@ func (r *Runner) trackBuiltImage(ctx context.Context, project, image string) err
 		return nil
 	}
 	defer l.changing.Done()
+
+	l.edit(func(rec *record) { rec.Built = append(slices.Clip(rec.Built), digest) })
 	return r.adoptTags(l)
 }
 

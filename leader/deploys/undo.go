@@ -26,7 +26,9 @@ func (r *Runner) undo(l *runningRelease) (rolling []string) {
 
 	allows := func(now, earlier app.App) bool { return r.mayUndo(l, now, earlier) }
 	r.failCrashedApp(ctx, l)
-	plans := planUndo(j, r.appNow, rec.Trigger.IsLocal(), allows)
+	jobs := r.jobsOf(rec, j)
+	r.reportMigrations(l, j, jobs)
+	plans := planUndo(j, r.appNow, jobs, rec.Trigger.IsLocal(), allows)
 
 	var staying []reversal    // with what the release has given them
 	for _, p := range plans { // new apps go first, because they may have taken over the data and the ports of the others
@@ -54,7 +56,8 @@ func (r *Runner) undo(l *runningRelease) (rolling []string) {
 		if p.now != nil && !p.settings && !p.remove {
 			r.withdrawFiles(l, p.Name)
 		}
-		if p.kept != "" && p.Before.Finished {
+		isRunningJob := jobs[p.Name] && !p.remove && !p.settings
+		if isRunningJob || (p.kept != "" && p.Before.Finished) {
 			l.edit(func(rec *record) { rec.KeptJobs = append(slices.Clone(rec.KeptJobs), p.Name) })
 		}
 		_, isConverting := rec.Converting[p.Name]
@@ -176,6 +179,12 @@ func (r *Runner) restoreApp(ctx context.Context, name string, choose func(now ap
 
 // undoApp carries out the reversal of an app that existed before the release.
 func (r *Runner) undoApp(ctx context.Context, l *runningRelease, p reversal) error {
+	if p.retire {
+		if err := r.stopJob(ctx, p.Name); err != nil {
+			return err
+		}
+	}
+
 	switch {
 	case p.recreate:
 		if err := r.checkRecreate(l.record().Release, *p.Before.App); err != nil {
@@ -199,6 +208,8 @@ func (r *Runner) undoApp(ctx context.Context, l *runningRelease, p reversal) err
 	switch {
 	case p.recreate:
 		l.printf("%s was recreated.", p.Name)
+	case p.retire:
+		l.printf("%s goes back to revision %d, without being run.", p.Name, p.Before.App.Revision)
 	case p.rollBack:
 		l.printf("%s goes back to revision %d.", p.Name, p.Before.App.Revision)
 	case p.kept != "" && !isExpected:

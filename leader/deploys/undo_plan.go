@@ -34,12 +34,13 @@ type reversal struct {
 	recreate bool   // the release has removed it
 	rollBack bool   // to the Spec that it had
 	settings bool   // restore the settings that need no new containers
+	retire   bool   // it's a job, which is stopped before it goes back
 	start    bool   // the release has stopped it
 	kept     string // why the app stays at its new revision
 }
 
 // planReversal decides about one app, without regard to the others.
-func planReversal(e entry, now *app.App, isLocal bool) reversal {
+func planReversal(e entry, now *app.App, isLocal, isIdleJob bool) reversal {
 	p := reversal{entry: e, now: now}
 	before := e.Before.App
 	written := e.written(state{App: now}).App
@@ -64,7 +65,11 @@ func planReversal(e entry, now *app.App, isLocal bool) reversal {
 		p.settings = true
 	case !now.Spec.Equal(written.Spec):
 		p.kept = "somebody else changed it in the meantime"
-	case !e.Before.Running && !wasResting: // such as a migration, which must not run again
+	case isIdleJob:
+		p.retire = true
+		p.rollBack = true
+		p.settings = true
+	case !e.Before.Running && !wasResting: // its former version must not start
 		p.kept = "its former version wasn't running"
 	case e.Before.Failing && isLocal: // the user is repairing it
 		p.kept = "its former version was failing, too"
@@ -80,12 +85,16 @@ func planReversal(e entry, now *app.App, isLocal bool) reversal {
 func isRollingOut(a app.App) bool { return a.Rollout != nil && a.Rollout.State == app.RolloutRunning }
 
 // planUndo decides about the apps of a failed release, last app first. appNow returns nil for an app that doesn't exist.
-// allows may be nil, which allows everything.
-func planUndo(j journal, appNow func(name string) *app.App, isLocal bool, allows func(now, earlier app.App) bool) []reversal {
+// jobs is a result of jobsOf. allows may be nil, which allows everything.
+func planUndo(
+	j journal, appNow func(name string) *app.App, jobs map[string]bool, isLocal bool, allows func(now, earlier app.App) bool,
+) []reversal {
 	var plans []reversal
 	var goesBack, hasLostApp, hasStoppedWriter bool
 	for _, e := range slices.Backward(j.apps()) {
-		p := planReversal(e, appNow(e.Name), isLocal)
+		isRunning, isJob := jobs[e.Name]
+		isIdleJob := isJob && !isRunning
+		p := planReversal(e, appNow(e.Name), isLocal, isIdleJob)
 		switch {
 		case allows == nil:
 		case p.recreate:
@@ -93,12 +102,13 @@ func planUndo(j journal, appNow func(name string) *app.App, isLocal bool, allows
 		case p.rollBack && !allows(*p.now, *e.Before.App):
 			p.rollBack = false
 			p.settings = false
+			p.retire = false
 			p.kept = "only an admin may give it its former access to the host"
 		}
 		plans = append(plans, p)
 
 		written := e.written(state{App: p.now}).App
-		goesBack = goesBack || p.recreate || (p.settings && !written.Spec.Equal(e.Before.App.Spec))
+		goesBack = goesBack || p.recreate || (isIdleJob && p.remove) || (p.settings && !written.Spec.Equal(e.Before.App.Spec))
 		hasLostApp = hasLostApp || (e.Before.Running && written == nil && !p.recreate)
 		hasStoppedWriter = hasStoppedWriter || (e.Before.Running && written != nil && written.Stopped && e.Before.App.WritesData())
 	}

@@ -125,6 +125,12 @@ func (m *Manager) refresh(ctx context.Context, o order, isScrubbed bool) error {
 	if err != nil && !hasFormerData {
 		return err
 	}
+	if !hasFormerData {
+		own = new(*own)
+		if own.Apps, err = m.cfg.Databases.Refresh(ctx, o.project, own.Apps); err != nil {
+			return err
+		}
+	}
 	if err := m.restore(ctx, name, own); err != nil {
 		return err
 	}

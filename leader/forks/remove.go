@@ -33,6 +33,20 @@ func (m *Manager) Remove(ctx context.Context, name, reason string) error {
 	return m.beginRemoval(ctx, p, reason)
 }
 
+// RemoveGenerated removes the previews, rehearsals and drills of a project that is being removed, and returns their names.
+func (m *Manager) RemoveGenerated(ctx context.Context, parent string) (removed []string, err error) {
+	for _, p := range m.cfg.Scheduler.Forks() {
+		if f := p.Fork; f.Parent != parent || f.Purpose == app.ForkManual || f.State == app.ForkRemoving {
+			continue
+		}
+		if err := m.Remove(ctx, p.Name, "together with "+parent); err != nil && !errors.Is(err, app.ErrNotFound) {
+			return removed, fmt.Errorf("remove the fork %s: %w", p.Name, err)
+		}
+		removed = append(removed, p.Name)
+	}
+	return removed, nil
+}
+
 // beginRemoval marks a fork, and deletes it in the background. The caller holds m.requests.
 func (m *Manager) beginRemoval(ctx context.Context, p app.Project, reason string) error {
 	_, err := m.edit(p.Name, func(p *app.Project) {

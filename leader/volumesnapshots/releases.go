@@ -73,15 +73,23 @@ func (k *Keeper) releaseGroup(project string, uses []app.DataUse) (group []app.S
 }
 
 // RestoreData returns an app to the revision before the last update, and its volumes to their snapshots from then. If
-// the update was part of a release, the volumes of the services that the app depends on go back, too.
-func (k *Keeper) RestoreData(ctx context.Context, name string, may func(owner string) bool) (a app.App, err error) {
+// the update was part of a release, the volumes of the services that the app depends on go back, too. only is as for
+// app.ChooseRestorePart.
+func (k *Keeper) RestoreData(ctx context.Context, name string, only []string, may func(owner string) bool) (a app.App, err error) {
 	st, err := k.sched.Status(name)
 	if err != nil {
 		return a, err
 	}
 
+	if err := k.checkSameDatabases(st.App); err != nil {
+		return a, err
+	}
+
 	point := st.App.RestorePoint
 	if point == nil {
+		if err := k.checkOwnPart(name, only); err != nil {
+			return a, err
+		}
 		return k.restoreOwnData(ctx, name, may)
 	}
 	if err := k.sched.CheckRestorePoint(ctx, st.App); err != nil { // before any instance is stopped
@@ -89,14 +97,68 @@ func (k *Keeper) RestoreData(ctx context.Context, name string, may func(owner st
 	}
 
 	project := app.ProjectOf(name)
-	all := k.releases.SnapshotsToRestore(project, point.Snapshot)
-	err = k.restore(ctx, project, all, []string{name}, func(epochs []volumes.NewEpoch) (err error) {
+	part, err := k.ChoosePart([]string{name}, k.releases.SnapshotsToRestore(project, point.Snapshot), only, partRemedy(name))
+	if err != nil {
+		return a, err
+	}
+	err = k.restore(ctx, project, part.Snapshots, []string{name}, func(epochs []volumes.NewEpoch) (err error) {
 		if a, err = k.sched.ReturnToRestorePoint(ctx, name, point.Snapshot.Name, epochs); err != nil {
 			return err
 		}
 		return k.releases.RecordRestore(project, point.Snapshot.Name)
 	})
 	return a, err
+}
+
+func partRemedy(name string) func(part string) app.Remedy {
+	return func(part string) app.Remedy {
+		return app.NewRemedy("rolls back that part", "rollback", name, "--restore-data", "--only", part)
+	}
+}
+
+// checkOwnPart returns an error unless the user means just the volumes that restoreOwnData rolls back.
+func (k *Keeper) checkOwnPart(name string, only []string) error {
+	snapshot, group, err := k.sched.UpdateVolumes(name)
+	if err != nil || len(group) == 0 { // restoreOwnData says why
+		return err
+	}
+
+	part, err := k.ChoosePart([]string{name}, []app.ReleaseSnapshot{{Name: snapshot, Volumes: idsOf(group)}}, only, partRemedy(name))
+	if err == nil && len(part.GoesBack) < len(group) {
+		return app.Invalid("nothing was rolled back, because these volumes only go back together: %s", namesOf(group))
+	}
+	return err
+}
+
+// checkSameDatabases returns an error if the revision that belongs to the data of a has other databases or passwords.
+func (k *Keeper) checkSameDatabases(a app.App) error {
+	revisions, _ := k.sched.Revisions(a.Name) // none if the app is gone
+	for _, r := range revisions {
+		if r.App.Revision == a.DataRevision() && !k.sched.WithDatabasesOf(a, r.App).Spec.Equal(r.App.Spec) {
+			return app.WithRemedies(app.Invalid("nothing was rolled back, because revision %d of %s has other databases or passwords",
+				r.App.Revision, a.Name), app.NewRemedy("lists the snapshots that its volumes can go back to", "volume", "snapshots", a.Name))
+		}
+	}
+	return nil
+}
+
+// ChoosePart is app.ChooseRestorePart for the apps with these names, and those that they depend on.
+func (k *Keeper) ChoosePart(
+	names []string, all []app.ReleaseSnapshot, only []string, remedy func(part string) app.Remedy,
+) (app.RestorePart, error) {
+	find := func(name string) app.App {
+		s, _ := k.sched.Status(name) // an app that is gone needs nothing, and writes nothing
+		return s.App
+	}
+	needsOf := func(name string) []string { return new(find(name)).Needs() }
+
+	var apps []app.App
+	for _, name := range names {
+		for _, other := range append(app.DataUse{App: name, Needs: needsOf(name)}.Dependencies(needsOf), name) {
+			apps = append(apps, find(other))
+		}
+	}
+	return app.ChooseRestorePart(apps, k.volumes.List(), all, only, remedy)
 }
 
 // volumesOf returns the volumes of s that still exist. It fails if one of them lacks the snapshot, because restoring

@@ -346,6 +346,43 @@ func (b *Backups) backUpScope(ctx context.Context, scope app.BackupScope) error 
 	})
 }
 
+// BackUpAsPlanned makes a backup now for the plan that covers a volume, if there is one, and calls begin before that. A plan of the
+// cluster only backs up the volume's project, and the state that has to know of the volume.
+func (b *Backups) BackUpAsPlanned(ctx context.Context, key app.VolumeKey, begin func()) (hasPlan bool, err error) {
+	v, err := b.vc.volumes.Find("", key)
+	if err != nil {
+		return false, err
+	}
+
+	project := app.ProjectOf(key.Owner())
+	scope := app.BackupScope{Project: project}
+	ofProject, _ := b.plans.Get(scope.Flag())
+	ofCluster, _ := b.plans.Get(app.BackupScope{Cluster: true}.Flag())
+	sources := b.sources(api.BackupRequest{BackupScope: scope})
+	if len(sources) == 0 { // as in a fork
+		return false, nil
+	}
+
+	plan, kind := ofCluster.VolumeBackupPlan, "cluster"
+	switch {
+	case plan.Cron != "":
+		sources = append(sources, &source{VolumeBackup: app.VolumeBackup{State: true}})
+	case ofProject.Cron != "":
+		plan, kind = ofProject.VolumeBackupPlan, "project"
+	case v.Backups != nil && v.Backups.Cron != "":
+		plan, kind = *v.Backups, "volume"
+		sources = b.sources(api.BackupRequest{Volumes: []string{v.ID}})
+	default:
+		return false, nil
+	}
+
+	for _, s := range sources {
+		s.retention = plan
+	}
+	begin()
+	return true, b.runPlan(ctx, kind, project, plan.BackupOptions, sources)
+}
+
 // awaitsNewData reports whether a project's planned backup stays due, because its volumes are about to be others. After a while it joins
 // the queue all the same, so that one restore after another can't keep it away in silence.
 func (b *Backups) awaitsNewData(project string, due time.Time) bool {

@@ -76,6 +76,7 @@ func (r run) backUpTogether(ctx context.Context, sources []*source) {
 			shares[s.Cell] = sh
 		}
 
+		s.Database = r.cfg.DescribeDatabase(s.Volume)
 		o := sessions.BackupSource{ID: s.volumeID, Key: s.Volume, Directory: s.directory, Tags: volumebackup.Tags(s.VolumeBackup)}
 		if i := slices.IndexFunc(earlier, func(b app.VolumeBackup) bool { return b.Source() == s.Source() }); i >= 0 {
 			o.Parent = earlier[i].Snapshot

@@ -37,6 +37,9 @@ type BackupConfig struct {
 	// ResolveLocation checks a new location, and returns it with a function that makes it the cluster's setting.
 	ResolveLocation func(api.BackupLocationRequest) (to volumebackup.Config, save func() error, err error)
 
+	// DescribeDatabase returns the zero value unless a volume is the current one of a managed database.
+	DescribeDatabase func(app.VolumeKey) app.DatabaseBackup
+
 	Emit func(app.Event)
 	Log  *slog.Logger
 }
@@ -229,7 +232,7 @@ func (b *Backups) sources(req api.BackupRequest) (all []*source) {
 	for _, v := range b.vc.volumes.List() {
 		exists := v.State != app.VolumeRemoving && v.State != app.VolumeSpare
 		isInFork := b.vc.sched.Project(app.ProjectOf(v.Owner())).Fork != nil
-		inScope := covers(v.Owner()) && !v.IsSetAside() && !isInFork && mayHaveData(v, b.vc.sched.Status)
+		inScope := covers(v.Owner()) && v.IsCurrent() && !isInFork && mayHaveData(v, b.vc.sched.Status)
 		if exists && (slices.Contains(req.Volumes, v.ID) || inScope) {
 			s := &source{volumeID: v.ID, apps: v.Apps}
 			s.Volume = v.VolumeKey

@@ -209,7 +209,7 @@ func (b *Backups) reserve(v volumes.Restored) (release func(), err error) {
 func (b *Backups) planRestore(backup app.VolumeBackup, req api.VolumeRestoreRequest) (v volumes.Restored, err error) {
 	v = volumes.Restored{Backup: backup.Name, OnlyLost: req.OnlyLost, DeleteReplaced: req.DeleteCurrent}
 	v.ID = app.NewGUID()
-	v.VolumeKey = backup.Volume
+	v.VolumeKey = cmp.Or(req.Targets[backup.Name], backup.Volume)
 	v.Cell = backup.Cell
 
 	switch {
@@ -248,6 +248,9 @@ func (b *Backups) planRestore(backup app.VolumeBackup, req api.VolumeRestoreRequ
 		}
 	}
 
+	if v.Replaces == "" && req.Targets[backup.Name].IsValid() && b.vc.checkCell(v.Cell) != nil { // it may be from another cluster
+		v.Cell = b.cellFor(v.VolumeKey)
+	}
 	v.Cell = cmp.Or(req.Cell, v.Cell)
 	return v, b.vc.checkCell(v.Cell)
 }
@@ -313,4 +316,22 @@ func (r *progressReader) Read(p []byte) (int, error) {
 		}
 	}
 	return n, err
+}
+
+// cellFor returns the cell of another volume of the same app, or else any cell that can take a volume, or "".
+func (b *Backups) cellFor(key app.VolumeKey) string {
+	var candidates []string
+	for _, v := range b.vc.volumes.List() {
+		if v.App == key.App && v.IsCurrent() {
+			candidates = append(candidates, v.Cell)
+		}
+	}
+	for _, c := range b.vc.sched.Cells() {
+		candidates = append(candidates, c.ID)
+	}
+
+	if i := slices.IndexFunc(candidates, func(cell string) bool { return b.vc.checkCell(cell) == nil }); i >= 0 {
+		return candidates[i]
+	}
+	return ""
 }

@@ -54,12 +54,17 @@ func (s appsAPI) Create(ctx context.Context, a app.App) (app.App, error) {
 		return a, err
 	}
 
+	a = s.l.databases.WithBindings(a)
+	if err := s.l.databases.CheckBindings(a); err != nil {
+		return a, err
+	}
+
 	a, undo, err := s.l.images.Pin(ctx, images.OwnerApp+a.Name, s.l.images.WithFollowedTag(a))
 	if err != nil {
 		return a, err
 	}
 	if a, err = s.l.images.WithConfig(ctx, a); err == nil {
-		a, err = s.Scheduler.Create(ctx, s.l.databases.WithBindings(a))
+		a, err = s.Scheduler.Create(ctx, a)
 	}
 	if err != nil {
 		undo()
@@ -146,10 +151,17 @@ func (s appsAPI) DryRunUpdate(ctx context.Context, a app.App, o app.RolloutOptio
 	return s.Scheduler.DryRunUpdate(ctx, a, o)
 }
 
-// Remove also deletes the app's registry logins.
+// Remove also deletes the app's registry logins, and leaves its bindings with its databases.
 func (s appsAPI) Remove(ctx context.Context, name string, volumes bool) error {
+	now, _ := s.Scheduler.Status(name) // the removal reports that there is none
+	if now.App.Image != "" {
+		if err := s.l.databases.Remember(now.App, ""); err != nil {
+			return err
+		}
+	}
+
 	remove := s.Scheduler.Remove
-	if now, _ := s.Scheduler.Status(name); now.App.IsDatabase() {
+	if now.App.IsDatabase() {
 		if app.PrincipalFromContext(ctx).Deploy != nil {
 			return app.Forbidden("a deploy never removes a database: use 'ltc service remove %s'", name)
 		}

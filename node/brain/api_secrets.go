@@ -77,6 +77,11 @@ func (l *leader) openServices() (err error) {
 		Sessions:   execAPI{l.broker, l},
 		CheckEntry: l.checkEntry,
 		Operations: l.operations,
+		BackUp:     l.backups.BackUpAsPlanned,
 	})
-	return err
+	if err != nil {
+		return err
+	}
+	l.sched.Volumes().SetDatabaseRoles(l.databases.VolumeRole)
+	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/apply"
 	"lattice/internal/backoff"
 	"lattice/leader/deploys"
@@ -31,8 +32,18 @@ func (l *leader) openDeploys() (err error) {
 		Users:       l.directory.Users,
 		Emit:        l.journal.Emit,
 		Log:         l.log.With("part", "deploys"),
-		DomainURL:   l.domainURL,
-		Operations:  l.operations,
+		RemovePreviews: func(ctx context.Context, project string) ([]string, error) {
+			return l.forks.RemoveGenerated(ctx, project)
+		},
+		OpenSession: func(ctx context.Context, spec sessions.Spec) (sessions.Conn, error) {
+			s, err := l.broker.Open(ctx, ctx, spec)
+			if err != nil {
+				return nil, err // s would be a non-nil interface with a nil pointer
+			}
+			return s, nil
+		},
+		DomainURL:  l.domainURL,
+		Operations: l.operations,
 		WithEngine: func(ctx context.Context, who app.Principal, use func(*apply.Env) error) error {
 			return l.forks.WithEngine(ctx, who, use)
 		},

@@ -35,6 +35,7 @@ import (
 	"lattice/leader/previews"
 	"lattice/leader/push"
 	"lattice/leader/repositories"
+	"lattice/leader/restores"
 	"lattice/leader/volumechanges"
 	"lattice/leader/volumesnapshots"
 	"lattice/leader/volumetransfer"
@@ -448,6 +449,7 @@ func (l *leader) serveAPI(ctx context.Context) error {
 		ForkIndex:       l.directory.Forks,
 		Previews:        l.previews,
 		Drills:          l.drills,
+		CheckRestored:   restores.Checker{Scheduler: l.sched, CheckLogin: l.databases.CheckLogin}.Check,
 		OnWrongPassword: l.noteWrongPassword,
 		Operations:      l.operations,
 	}))

@@ -8,15 +8,18 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/diagnose/doctor"
+	"lattice/diagnose/explain"
 )
 
 // projectSummaries implements server.Config.ProjectSummaries.
 func (l *leader) projectSummaries() (all []api.ProjectSummary) {
 	volumes := l.sched.Volumes()
+	facts := explain.Input{Now: time.Now(), Apps: l.sched.Statuses(), Requests: l.history.FailedRequests(explain.ErrorWindow)}
+	failing := facts.FailingApps()
 	protections := doctor.Protections(doctor.ClusterInput{
 		Now:              time.Now(),
 		Cells:            l.sched.Cells(),
-		Apps:             l.sched.Statuses(),
+		Apps:             facts.Apps,
 		Volumes:          volumes.List(),
 		BackupsOn:        l.backups.OnBrain(),
 		DirectoryBackups: volumes.LastBackups(),
@@ -30,7 +33,7 @@ func (l *leader) projectSummaries() (all []api.ProjectSummary) {
 		names = append(names, r.Project)
 	}
 
-	releases := newestReleases(l.deploys.Releases(""))
+	releases := newestReleases(slices.DeleteFunc(l.deploys.Releases(""), func(d app.Release) bool { return d.ProjectRemoved }))
 	for name, r := range releases {
 		if r.State != app.ReleaseSucceeded { // after a failed first deploy, there are no apps, but the project's page says why
 			names = append(names, name)
@@ -44,7 +47,7 @@ func (l *leader) projectSummaries() (all []api.ProjectSummary) {
 			continue
 		}
 
-		summary := api.ProjectSummary{Name: name, Release: releases[name], Protection: protections[name]}
+		summary := api.ProjectSummary{Name: name, Release: releases[name], Protection: protections[name], Failing: failing[name]}
 		if summary.Protection.Level == "" {
 			summary.Protection.Level = api.ProtectionNoData
 		}

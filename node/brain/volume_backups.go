@@ -29,13 +29,14 @@ func (l *leader) openBackups() error {
 	}
 
 	l.backups, err = volumetransfer.OpenBackups(volumetransfer.BackupConfig{
-		Copier:          l.volumes,
-		Repositories:    repositories,
-		Store:           l.store,
-		Emit:            l.journal.Emit,
-		Log:             log,
-		Operations:      l.operations,
-		ResolveLocation: l.resolveBackupLocation,
+		Copier:           l.volumes,
+		Repositories:     repositories,
+		Store:            l.store,
+		Emit:             l.journal.Emit,
+		Log:              log,
+		Operations:       l.operations,
+		ResolveLocation:  l.resolveBackupLocation,
+		DescribeDatabase: func(key app.VolumeKey) app.DatabaseBackup { return l.databases.Describe(key) },
 		WriteState: func(ctx context.Context, w io.Writer) ([]string, error) {
 			return backup.WriteState(ctx, l.cfg, l.version, l.store.Snapshot, w)
 		},

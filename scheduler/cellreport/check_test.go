@@ -145,7 +145,7 @@ var decided = map[reflect.Type]struct{ checked, own string }{
 		checked: "ID App Index Revision Cell State Stray IP Host Ports Task Obstacle Irreplaceable",
 		own: "GUID Since Unready Draining Stopping NotListening Health PausedFor Sleep HookFailure OpenRequests DrainUntil Crashes Reason " +
 			"Cause RetryAt Pull MemoryMB DiskMB Listeners ClosedPorts MemoryBytes CPUPercent DiskBytes ContainerStatus Settling Survey " +
-			"RecentFailures MemoryGrowth NoClients SnapshotHookFailed",
+			"CrashingSince RecentFailures MemoryGrowth NoClients SnapshotHookFailed",
 	},
 	reflect.TypeFor[app.ReportedVolume](): {
 		checked: "ID VolumeKey Image", own: "Bytes SharedImage Problem CopyProblems Conflicts Unwritable WritesEndedAt",

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 
 	"lattice/app"
 	"lattice/scheduler/placement"
@@ -47,6 +48,14 @@ type Config struct {
 type Controller struct {
 	state *State
 	cfg   Config
+
+	databaseRoles atomic.Pointer[func(app.VolumeKey) app.VolumeRole]
+}
+
+// SetDatabaseRoles lets the records of managed databases decide the roles of their volumes. role returns "" for other volumes, and must
+// not call the scheduler.
+func (vc *Controller) SetDatabaseRoles(role func(app.VolumeKey) app.VolumeRole) {
+	vc.databaseRoles.Store(&role)
 }
 
 // NewController returns a Controller for state. It starts no goroutine.

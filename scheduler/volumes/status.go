@@ -13,6 +13,19 @@ import (
 
 // List returns all named volumes, sorted by app, name and index.
 func (vc *Controller) List() []app.VolumeStatus {
+	all := vc.statuses()
+	role := vc.databaseRoles.Load()
+	for i, v := range all {
+		if role != nil && v.Replaced == nil {
+			v.Role = (*role)(v.VolumeKey)
+		}
+		all[i].Role = app.RoleOf(v, v.Role)
+	}
+	return all
+}
+
+// statuses is List without the roles.
+func (vc *Controller) statuses() []app.VolumeStatus {
 	edited := vc.cfg.EditedProjects()
 	vc.cfg.Mu.Lock()
 	defer vc.cfg.Mu.Unlock()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -44,6 +45,10 @@ func Tags(b app.VolumeBackup) []string {
 	if b.ProjectOwned {
 		tags = append(tags, "owner=project")
 	}
+	if b.Database.Template != "" {
+		encoded, _ := json.Marshal(b.Database) // it only has strings and a number
+		tags = append(tags, "database="+base64.RawURLEncoding.EncodeToString(encoded))
+	}
 	return tags
 }
 
@@ -61,6 +66,9 @@ func fromTags(project, snapshot string, tags []string) app.VolumeBackup {
 	b.Cell, _ = url.QueryUnescape(values["cell"])
 	bytes, _ := strconv.ParseUint(values[strings.TrimSuffix(sessions.BackupBytesTag, "=")], 10, 62)
 	b.Bytes = int64(bytes)
+	if encoded, err := base64.RawURLEncoding.DecodeString(values["database"]); err != nil || json.Unmarshal(encoded, &b.Database) != nil {
+		b.Database = app.DatabaseBackup{} // it's then the backup of a plain volume
+	}
 
 	var err error
 	if b.At, err = time.Parse(time.RFC3339Nano, values["at"]); err != nil {

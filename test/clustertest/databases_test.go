@@ -50,7 +50,7 @@ func addDatabasePrograms(t *testing.T, cluster *clustertest.Cluster) *databaseCl
 	})
 	c.Program("/bin/sh", func(*clustertest.Process) int { return exitCode[c.unready.Load()] })
 	c.Program("sh", func(p *clustertest.Process) int {
-		if slices.Contains(p.Args, "undo") {
+		if !slices.Contains(p.Args, "export_to") && !slices.Contains(p.Args, "load_from") {
 			return 0
 		}
 
@@ -406,6 +406,9 @@ func testAppsWaitForTheirDatabase(t *testing.T) {
 	must(c.UnbindService(ctx, "web.shop", "db"))(t)
 	c.refuses("not found")(c.UnbindService(ctx, "web.shop", "db"))
 	must(0, c.RemoveService(ctx, "archive.shop"))(t)
+	unbound := app.App{Name: "web.shop", Spec: app.Spec{Image: oldImage}}
+	c.refuses("would start without its database archive.shop")(c.CreateApp(ctx, unbound))
+	must(c.UnbindService(ctx, "web.shop", "archive"))(t)
 	c.Create("web.shop", 1, app.Spec{})
 	if bound := c.Status("web.shop").App.Services; len(bound) > 0 {
 		t.Errorf("web is still bound to %v", bound)

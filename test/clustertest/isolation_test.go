@@ -69,6 +69,7 @@ var validBodies = map[string]string{
 	"POST /forks/:name/refresh":                      `{}`,
 	"DELETE /forks/:name":                            ``,
 	"POST /services/:name/upgrade":                   `{"image": "18"}`,
+	"POST /services/:name/password":                  ``,
 	"POST /services/:name/rollback":                  ``,
 	"POST /tasks":                                    `{"name": "NAME", "replace": "finished", "spec": {"image": "cluster/shop/web"}}`,
 	"POST /tasks/:name/cancel":                       ``,

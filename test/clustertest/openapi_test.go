@@ -408,6 +408,8 @@ func (a *apiTour) useDatabases() {
 	a.do(`DELETE /apps/later/services/pg`)
 	a.do(`POST /apps/pg/import?undo=true `+gzipped(a.t, "dump", "rows"), "Content-Type", "application/gzip")
 	a.do(`POST /services/pg/upgrade {"image": "18"}`)
+	a.do(`GET /kept-data`)
 	a.do(`POST /services/pg/rollback`)
+	a.do(`POST /services/pg/password`)
 	a.do(`DELETE /services/pg?data=true`)
 }

@@ -228,12 +228,6 @@ func testLimitedEditorsChangeOnlyTheirProjects(t *testing.T) {
 		strings.Contains(err.Error(), "web.zebra") {
 		t.Errorf("take the host of another project: got %v", err)
 	}
-	if _, err := c.ChangeProject(t.Context(), "shop", api.ProjectChange{Allow: []app.Permission{app.PermissionPorts}}); err != nil {
-		t.Fatal(err)
-	}
-	if err := create("x5.shop", port); err != nil {
-		t.Errorf("publish a port with permission: got %v", err)
-	}
 
 	// What an admin has set up stays, whatever else an editor changes.
 	web := c.Status("web.shop").App
@@ -286,6 +280,14 @@ func testLimitedEditorsChangeOnlyTheirProjects(t *testing.T) {
 	}
 	if _, err := ann.CreateTask(t.Context(), task); !errors.Is(err, app.ErrForbidden) {
 		t.Errorf("a callback from the brain's network: got %v", err)
+	}
+
+	// This comes last, because virtual time stands still once a real port is open.
+	if _, err := c.ChangeProject(t.Context(), "shop", api.ProjectChange{Allow: []app.Permission{app.PermissionPorts}}); err != nil {
+		t.Fatal(err)
+	}
+	if err := create("x5.shop", port); err != nil {
+		t.Errorf("publish a port with permission: got %v", err)
 	}
 }
 

@@ -63,6 +63,7 @@ admin editor viewer shop-editor shop-viewer:
 	GET /metrics
 	GET /registries
 	GET /volumes
+	GET /kept-data
 	GET /volumes/:id/failover
 	GET /volume-settings
 	GET /volume-backups
@@ -152,6 +153,7 @@ admin editor shop-editor:
 	POST /services/:name
 	POST /services/:name/upgrade
 	POST /services/:name/rollback
+	POST /services/:name/password
 	POST /apps/:name/import
 	PUT /apps/:name/services/:service
 	DELETE /apps/:name/services/:service

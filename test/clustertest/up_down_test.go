@@ -95,7 +95,7 @@ func testAFailedMigrationKeepsTheOldVersionAndRunsOnce(t *testing.T) {
 	if now := s.Status("web.shop"); now.Instances[0].GUID != web || now.App.Env["A"] != "good" {
 		t.Errorf("got %+v, want the old container of web", now)
 	}
-	if a := s.Status("migrate.shop").App; good.Load() != 1 || bad.Load() != 1 || a.Args[0] != "bad" {
+	if a := s.Status("migrate.shop").App; good.Load() != 1 || bad.Load() != 1 || a.Args[0] != "good" {
 		t.Errorf("the old migration ran %d times and the new one %d times, and the command is %v", good.Load(), bad.Load(), a.Args)
 	}
 }

@@ -199,6 +199,7 @@ func (u databaseUser) dumpAndImport() {
 	u.expect("one three")
 	u.sh("ltc service import db --undo")
 	u.expect("one two")
+	has(u.t, u.sh("ltc volume kept"), "_before_import_", "Size")
 	if out := u.sh("ltc service prune db --yes"); strings.Count(out, "_before_") != 1 {
 		u.t.Errorf("want what the undo has replaced: %s", out)
 	}
@@ -266,7 +267,8 @@ func (u databaseUser) upgradeAndRollBack() {
 	check()
 	u.add("db", "new")
 	u.expect("one two new")
-	u.sh("ltc service rollback db")
+	u.isRefused("ltc service rollback db", "set aside all that was written")
+	u.sh("ltc service rollback db --yes")
 	u.expect("one two")
 }
 
@@ -275,8 +277,11 @@ func (u databaseUser) restoreAndRemove() {
 		u.t.Errorf("the hook has failed: %s", out)
 	}
 	u.add("db", "late")
-	u.sh("ltc volume restore db/data latest --yes")
+	u.sh("ltc service password db")
+	u.expect("one two late")
+	has(u.t, u.sh("ltc volume restore db latest --yes"), "accepts the login in its URL")
 	u.expect("one two")
+	has(u.t, u.sh("ltc volume kept"), "volume restore --undo", "service rollback")
 
 	u.isRefused("ltc service remove db", "in use by web")
 	u.isRefused("ltc remove db", "in use by web")

@@ -46,7 +46,7 @@ func (r *run) useDatabase(variant string) error {
 	case "upgrade":
 		return r.sh("ltc service upgrade %s %s", db, r.pushRedis())
 	case "rollback":
-		return r.sh("ltc service upgrade %s %s && %s && ltc service rollback %[1]s", db, r.pushRedis(), write)
+		return r.sh("ltc service upgrade %s %s && %s && ltc service rollback %[1]s --yes", db, r.pushRedis(), write)
 	}
 	return r.sh("ltc service bind %s cache", r.source.app())
 }

@@ -78,6 +78,7 @@ func TestFixedSequences(t *testing.T) {
 // TestSequences is 'make sequences'.
 func TestSequences(t *testing.T) {
 	tier.Manual(t, "make sequences")
+	t.Parallel()
 	if *replayFlag != "" {
 		replayAll(t, strings.Split(*replayFlag, ";"), false)
 		return

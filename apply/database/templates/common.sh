@@ -8,7 +8,9 @@
 #   revert     is restore from the kept data with the given name
 #   data_dir   prints the directory of the server's files
 #   kept       prints the names that restore has kept, one on each line
+#   size_of    prints the bytes of one of those
 #   forget     deletes one of those
+#   check_login  logs in over the network as $LATTICE_USER, with $LATTICE_PASSWORD
 #   unload     writes the whole server, except for kept data, to files in the working directory
 #   load       fills a new server from those files
 set -eu
@@ -81,13 +83,24 @@ check_room() {
 			die "The dump doesn't fit beside the current data. Raise the limit with 'ltc volume set $LATTICE_APP --size SIZE'."
 	fi
 
-	# shellcheck disable=SC2046
-	set -- "$1" $(df -Pk "$data" 2>/dev/null | tail -n 1)
-	[ $# -lt 5 ] || has_reserve "$3" $(($5 - $1)) || die "The disk has no room for the dump beside the current data."
+	# A volume with snapshots is a sparse file, whose own free space says nothing about the disk. The container's root is on that disk.
+	# What is written to the volume only shows there once it's flushed, so it's subtracted in advance.
+	in_volume=$(free_in "$data") on_disk=$(free_in /)
+	: "${volume_at_first:=$in_volume}" "${disk_at_first:=$on_disk}"
+	expected=$((disk_at_first - volume_at_first + in_volume))
+	[ "$expected" -ge "$on_disk" ] || on_disk=$expected
+	if ! has_reserve "$(size_in "$data")" $((in_volume - $1)) || ! has_reserve "$(size_in /)" $((on_disk - $1)); then
+		die "The disk has no room for the dump beside the current data."
+	fi
 }
 
-# has_reserve succeeds if $2 free KiB are a quarter of the total, $1, or 512 MiB.
-has_reserve() { [ "$2" -ge $(($1 / 4)) ] || [ "$2" -ge 524288 ]; }
+# free_in and size_in print KiB of the file system that has the path $1, or 0.
+free_in() { df_field "$1" 4; }
+size_in() { df_field "$1" 2; }
+df_field() { df -Pk "$1" 2>/dev/null | tail -n 1 | tr -s ' ' | cut -d ' ' -f "$2" | grep -x '[0-9][0-9]*' || echo 0; }
+
+# has_reserve succeeds if $2 free KiB are a quarter of the total, $1, or 512 MiB, or if the total is unknown.
+has_reserve() { [ "$1" = 0 ] || [ "$2" -ge $(($1 / 4)) ] || [ "$2" -ge 524288 ]; }
 
 # within_room runs a command, and ends the import if the room runs out meanwhile.
 within_room() {
@@ -142,6 +155,12 @@ kept_name() {
 	echo "$name"
 }
 
+kept_sizes() {
+	for name in $(kept); do
+		echo "$name $(size_of "$name")"
+	done
+}
+
 undo() {
 	begin_import
 	last=$(kept | grep -E "^$(kept_prefix)[0-9_]+\$" | tail -n 1)
@@ -180,9 +199,11 @@ prune() {
 
 # export_to and load_from are the two halves of an upgrade. The machine may lose power between them.
 export_to() {
+	begin_import
 	mkdir "$1/export"
 	cd "$1/export"
-	unload
+	data=$PWD
+	within_room unload
 	md5sum ./* >../checksums
 	sync -f .
 }
@@ -190,6 +211,8 @@ export_to() {
 load_from() {
 	cd "$1/export"
 	md5sum -c ../checksums >/dev/null
-	load
+	begin_import
+	data=$2
+	within_room load
 	sync -f "$2"
 }

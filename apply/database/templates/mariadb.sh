@@ -166,6 +166,10 @@ drop_if_empty() {
 
 kept() { sql -e "SELECT schema_name $own_databases AND schema_name RLIKE '$kept_pattern' ORDER BY 1"; }
 
+size_of() { sql -e "SELECT coalesce(sum(data_length + index_length), 0) FROM information_schema.tables WHERE table_schema = '$1'"; }
+
+check_login() { MYSQL_PWD=$LATTICE_PASSWORD mariadb -h 127.0.0.1 -u "$LATTICE_USER" -e 'DO 1' "$database"; }
+
 forget() { sql -e "DROP DATABASE $1"; }
 
 unload() {

@@ -10,6 +10,7 @@ x-template:
     username: app
     password: ${PASSWORD}
     name: app
+  user: app
   url_variable: DATABASE_URL
   quota_memory_mb: 512
   program: mariadbd
@@ -23,7 +24,25 @@ x-template:
 services:
   server:
     image: mariadb:11.8
-    command: [mariadbd, --innodb-flush-log-at-trx-commit=1]
+    # Restored data may have other passwords, so each start sets them.
+    entrypoint:
+      - sh
+      - -ec
+      - |
+        if [ -e /var/lib/mysql/.initialized ]; then
+          printf '%s;\n' 'SET sql_log_bin = 0' "ALTER USER IF EXISTS root@localhost IDENTIFIED BY '$$MARIADB_ROOT_PASSWORD'" \
+            "ALTER USER IF EXISTS app@'%' IDENTIFIED BY '$$MARIADB_PASSWORD'" >/dev/shm/passwords.sql
+          set -- "$$@" --init-file=/dev/shm/passwords.sql
+        fi
+        exec docker-entrypoint.sh "$$@"
+      - sh
+    # Before Linux 6.14, O_DIRECT can leave wrong checksums in a volume with snapshots. Each version has some of these three options.
+    command:
+      - mariadbd
+      - --innodb-flush-log-at-trx-commit=1
+      - --loose-innodb-flush-method=fsync
+      - --loose-innodb-data-file-buffering=ON
+      - --loose-innodb-log-file-buffering=ON
     environment:
       MARIADB_USER: app
       MARIADB_DATABASE: app
@@ -35,7 +54,7 @@ services:
     restart: always
     stop_grace_period: 1m
     healthcheck:
-      # The image doesn't notice if its first start was interrupted, so one login has to work. Later, the password may change.
+      # The image doesn't notice if its first start was interrupted, so one login has to work.
       test: >-
         export MYSQL_PWD=$$MARIADB_PASSWORD; cd /var/lib/mysql && mariadb-admin -h 127.0.0.1 -u app ping && { [ -e .initialized ] ||
         { mariadb -h 127.0.0.1 -u app -e 'DO 1' app && sync -f . && touch .initialized; }; }

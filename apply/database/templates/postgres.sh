@@ -121,10 +121,13 @@ switch() {
 
 kept() { sql -c "SELECT datname FROM pg_database WHERE datname ~ '$kept_pattern' ORDER BY 1"; }
 
+size_of() { sql -c "SELECT pg_database_size('$1')"; }
+
+check_login() { PGUSER=$LATTICE_USER PGPASSWORD=$LATTICE_PASSWORD psql -Xwq -h 127.0.0.1 -c ''; }
+
 forget() { sql -c "DROP DATABASE \"$1\""; }
 
 unload() {
-	discard
 	# shellcheck disable=SC2046
 	pg_dumpall -f all.sql $(kept | sed 's/.*/--exclude-database="&"/')
 	cp "$PGDATA/postgresql.auto.conf" "$PGDATA/pg_hba.conf" .

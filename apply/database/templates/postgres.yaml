@@ -10,6 +10,7 @@ x-template:
     username: app
     password: ${PASSWORD}
     name: app
+  user: app
   url_variable: DATABASE_URL
   quota_memory_mb: 512
   program: postgres
@@ -26,6 +27,13 @@ x-template:
   repositories: [postgres, postgresql, postgis, pgvector, timescaledb]
   major_in_env: ^PG_MAJOR=([\d.]+)
   major_in_tag: (?:^.*\bpg|^)(9\.\d|\d+)
+  # Each C library has its own order of text.
+  variants:
+    - {name: Alpine, in_env: ^PG_SHA256=, in_tag: alpine}
+    - {name: Debian 11, in_env: ^PG_VERSION=.*pgdg11, in_tag: bullseye}
+    - {name: Debian 12, in_env: ^PG_VERSION=.*pgdg12, in_tag: bookworm}
+    - {name: Debian 13, in_env: ^PG_VERSION=.*pgdg13, in_tag: trixie}
+    - {name: Debian 14, in_env: ^PG_VERSION=.*pgdg14, in_tag: forky}
 
 services:
   server:
@@ -45,10 +53,19 @@ services:
     stop_signal: SIGINT
     stop_grace_period: 1m
     healthcheck:
-      # The image doesn't notice if its first start was interrupted, so one login has to work. Later, the password may change.
-      test: >-
-        pg_isready -h 127.0.0.1 -U app && { [ -e $$PGDATA/.initialized ] ||
-        { PGPASSWORD=$$POSTGRES_PASSWORD psql -h 127.0.0.1 -U app -c '' && sync -f $$PGDATA && touch $$PGDATA/.initialized; }; }
+      # The image doesn't notice if its first start was interrupted, so one login has to work.
+      # Restored data may have another password, so each container sets its own before it's ready.
+      test: |
+        pg_isready -h 127.0.0.1 -U app || exit 1
+        [ ! -e /dev/shm/.password ] || exit 0
+        if PGPASSWORD=$$POSTGRES_PASSWORD psql -Xw -h 127.0.0.1 -U app -c ''; then
+          [ -e $$PGDATA/.initialized ] || { sync -f $$PGDATA && touch $$PGDATA/.initialized; } || exit 1
+        else
+          [ -e $$PGDATA/.initialized ] || exit 1
+          printf '%s\n' '\set word `printf %s "$$POSTGRES_PASSWORD"`' "ALTER ROLE app PASSWORD :'word'" |
+            PGOPTIONS='-c log_statement=none -c synchronous_commit=local' psql -Xwq -U app -d template1
+        fi
+        touch /dev/shm/.password
       interval: 5s
       timeout: 30s
     x-lattice:

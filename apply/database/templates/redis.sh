@@ -135,12 +135,18 @@ switch() {
 
 kept() { find "$(config dir)" -maxdepth 1 -name '*.rdb' | sed 's|.*/||; s/\.rdb$//' | grep -E "$kept_pattern" | sort; }
 
+size_of() { wc -c <"$(config dir)/$1.rdb"; }
+
+check_login() {
+	reply=$(REDISCLI_AUTH=$LATTICE_PASSWORD cli --user "$LATTICE_USER" dbsize 2>&1)
+	! echo "$reply" | grep -qE 'NOAUTH|WRONGPASS|AUTH failed' || die "$reply"
+}
+
 forget() { rm "$(config dir)/$1.rdb"; }
 
 unload() { fetch all.rdb; }
 
 load() {
-	begin_import
 	serve "$PWD/all.rdb"
 	replicate
 }

@@ -6,6 +6,7 @@ x-template:
   credentials:
     uri: redis://default:${PASSWORD}@${HOST}:6379
     password: ${PASSWORD}
+  user: default
   url_variable: REDIS_URL
   quota_memory_mb: 256
   program: valkey-server

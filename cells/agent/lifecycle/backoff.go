@@ -23,6 +23,8 @@ type CrashCounter struct {
 	Crashes int `json:"crashes"`
 	// the part of Crashes where no process was started: no image, no such command, a full disk
 	FailedStarts int `json:"failed_starts,omitempty"`
+
+	CrashingSince time.Time `json:"crashing_since,omitzero"` // when the first of Crashes was followed by a restart
 }
 
 // afterCrash returns the counter after one more crash. ran says whether there

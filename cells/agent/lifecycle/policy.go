@@ -65,6 +65,9 @@ func (m *machine) outcome() outcome {
 func (m *machine) retryIn(delay time.Duration, what string) {
 	m.retryAt = m.now.Add(delay)
 	m.RetryAt = m.retryAt.UTC()
+	if m.Crashes > 0 && m.CrashingSince.IsZero() {
+		m.CrashingSince = m.now.UTC()
+	}
 	m.log(fmt.Sprintf("%s (%d): %s; %s", what, m.Crashes, m.Reason, nextStartText(delay.Round(time.Second))))
 }
 

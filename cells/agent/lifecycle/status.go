@@ -92,6 +92,7 @@ func (m *machine) describe() *app.Instance {
 		Fork:            as.Fork,
 		Stray:           m.stray,
 		Crashes:         m.Crashes,
+		CrashingSince:   m.CrashingSince,
 		RecentFailures:  m.RecentFailures,
 		MemoryGrowth:    m.MemoryGrowth,
 		ContainerStatus: m.Container,

@@ -106,12 +106,13 @@ function changeVersion(name, verb, body, report) {
     const finish = () => {
       if (!result) throw new Error('The connection was lost. The page Operations says how it has ended.');
       report({ steps });
-      toast(`${shortName(name)} now runs ${shortDigests(result.image)}.`);
+      const outcome = verb === 'password' ? 'has a new password' : `now runs ${shortDigests(result.image)}`;
+      toast(`${shortName(name)} ${outcome}.`);
     };
     const fail = (err) => {
       if (!steps.length) return refused(err);
       report({ steps, error: err.message });
-      toast(`The ${verb} of ${shortName(name)} has failed: ${err.message}`);
+      toast(`The ${verb === 'password' ? 'new password' : verb} of ${shortName(name)} has failed: ${err.message}`);
     };
 
     lines(`${servicePath(name)}/${verb}`, undefined, receive, body)
@@ -157,6 +158,18 @@ export function rollBack({ name, server }, report) {
       changed isn't carried over. It stays in the volume ${server.volume}, and a second rollback returns to that.
     </p>`,
     run: () => changeVersion(name, 'rollback', {}, report),
+  });
+}
+
+export function changePassword({ name }, report) {
+  ask({
+    title: `Give ${shortName(name)} a new password?`,
+    action: 'Change the password',
+    command: `ltc service password ${name}`,
+    body: html`<p>
+      The database restarts, and then the apps that are bound to it. Other copies of its URL stop working.
+    </p>`,
+    run: () => changeVersion(name, 'password', {}, report),
   });
 }
 

@@ -14,8 +14,15 @@ export const servicesByProject = () =>
   );
 
 // projectState returns the severity and a few words for the worst state among a project's apps.
-function projectState(apps) {
-  const states = apps.map((a) => [...summary(a), shortName(a.spec.name)]);
+// failing has the names of those that mostly answer with errors.
+function projectState(apps, failing = []) {
+  const dependencies = apps.flatMap((a) => a.spec.origin?.depends_on ?? []);
+  const isMigration = ({ spec }) =>
+    dependencies.some((d) => d.service === spec.origin?.service && d.condition === 'service_completed_successfully');
+  const stateOf = (a) => (failing.includes(a.spec.name) ? ['bad', 'requests fail'] : summary(a));
+  const states = apps
+    .filter((a) => !(a.spec.stopped && isMigration(a)))
+    .map((a) => [...stateOf(a), shortName(a.spec.name)]);
   const unwell = states.find(([kind]) => kind === 'bad') ?? states.find(([kind]) => kind === 'warn');
   if (unwell) {
     const [kind, word, name] = unwell;
@@ -27,8 +34,8 @@ function projectState(apps) {
   return ['', ['sleeping', 'stopped', ...words].find((word) => words.has(word)) ?? 'no services'];
 }
 
-export function ProjectState({ apps }) {
-  const [kind, words] = projectState(apps);
+export function ProjectState({ apps, failing }) {
+  const [kind, words] = projectState(apps, failing);
   return html`<span class="tag ${kind}"><span class="dot" aria-hidden="true"></span>${words}</span>`;
 }
 

@@ -50,6 +50,14 @@ const restoreData = (name) =>
     { danger: true },
   );
 
+const restorePart = (name, part) =>
+  action(
+    'Roll back that part',
+    `Only ${part} goes back to the snapshot from before the update, without what was written since.`,
+    post(app(name) + '/rollback', { data: 'restore', only: part.split(',') }),
+    { danger: true },
+  );
+
 const keepData = (name) =>
   action(
     'Roll back and keep the data',
@@ -110,6 +118,7 @@ const table = [
   ['app top(?: .*)?', () => link('Usage of all apps', '/apps')],
   ['app revisions NAME', (name) => link('Revisions', `/apps/${name}/revisions`)],
   ['rollback NAME --restore-data', restoreData],
+  ['rollback NAME --restore-data --only (\\S+)', restorePart],
   ['rollback NAME --keep-data', keepData],
   ['rollback NAME', (name) => linkToForm('Roll back', `/apps/${name}/revisions`)],
   ['start NAME', (name) => action(`Start ${name}`, 'Its instances start again.', post(app(name) + '/start'))],

@@ -131,6 +131,8 @@ export function summary(a) {
   if (n.claimed && a.spec.rollout?.data?.guarded && a.spec.rollout.data.pending) return ['bad', 'update failed'];
   if (a.spec.rollout?.state === 'RUNNING') return ['warn', 'updating'];
   if (n.unclaimed) return ['warn', `${n.unclaimed} waiting`];
+  const isServer = !a.spec.origin?.one_off && (a.spec.routes?.length || a.spec.tcp_routes?.length);
+  if (want && n.completed >= want && isServer) return ['bad', 'exited'];
   if (want && n.completed >= want) return ['ok', 'completed'];
   if (n.running + n.completed < want) return ['warn', n.unready ? 'not ready' : 'starting'];
   if (want && n.sleeping >= want) return ['', 'sleeping'];

@@ -11,8 +11,8 @@ export const newestFirst = (a, b) => Date.parse(b.at) - Date.parse(a.at);
 // isCurrent reports whether a volume is neither an outdated duplicate nor being deleted.
 export const isCurrent = (v) => v.state !== 'SPARE' && v.state !== 'REMOVING';
 
-// isActive is like isCurrent, but also excludes a volume that is only kept to undo a restore.
-export const isActive = (v) => isCurrent(v) && !(v.replaced && !v.apps);
+// isActive is like isCurrent, but also excludes a volume whose data was replaced, or is incomplete.
+export const isActive = (v) => isCurrent(v) && v.role === 'current';
 
 // groupsOf splits a list into lists of the elements with the same key, in their order.
 export function groupsOf(list, keyOf) {

@@ -7,6 +7,7 @@ import { isActive, projectOfVolume } from '../volume-lists.js';
 import { changeProjectVolumeSettings } from '../volume-settings.js';
 import { ProjectBackups } from './backups.js';
 import { Snapshots } from './snapshots.js';
+import { KeptData } from '../kept-data.js';
 import { NoVolumes, VolumeTable } from './volumes.js';
 
 export function ProjectData({ project }) {
@@ -37,5 +38,6 @@ export function ProjectData({ project }) {
       ${volumes.length ? html`<${VolumeTable} list=${volumes} inFork=${!!parent} load=${load} />` : html`<${NoVolumes} />`}
     <//>
     ${hasSettings && html`<${Snapshots} project=${project} volumes=${volumes.filter(isActive)} load=${load} />`}
-    ${!parent && html`<${ProjectBackups} project=${project} loadVolumes=${load} />`}`;
+    ${!parent && html`<${ProjectBackups} project=${project} loadVolumes=${load} />`}
+    <${KeptData} project=${project} />`;
 }

@@ -55,6 +55,9 @@ function Database({ service, done }) {
             Connect<${Icon} name=${isOpen ? 'ChevronDown' : 'ChevronRight'} />
           </button>
           <button class="quiet" disabled=${isBusy} onClick=${() => act.upgrade(service, report)}>Upgrade</button>
+          <button class="quiet" disabled=${isBusy} onClick=${() => act.changePassword(service, report)}>
+            New password
+          </button>
           <button
             class="quiet danger"
             disabled=${isBusy}

@@ -35,12 +35,14 @@ export function Project({ name, tab = '', id }) {
   const s = useStore(500),
     apps = sortedApps().filter((a) => projectOf(a.spec.name) === name && !a.spec.origin?.one_off),
     running = apps.reduce((n, a) => n + upCount(a), 0);
+  const [{ value: projects }] = usePolled('/project-summaries');
+  const project = projects?.find((p) => p.name === name);
   return html`<${Head}
       title=${name}
       crumb=${html`<a href="/projects">Projects</a>`}
       sub=${
         s.complete &&
-        html`<${ProjectState} apps=${apps} />
+        html`<${ProjectState} apps=${apps} failing=${project?.failing} />
           ${`${count(apps.length, 'service')}, ${count(running, 'instance')} running`}`
       }
     >
@@ -49,7 +51,7 @@ export function Project({ name, tab = '', id }) {
     <${Tabs} base=${'/projects/' + name} tabs=${tabs} current=${tab} />
     ${
       tab === '' &&
-      html`<${Summary} name=${name} />
+      html`<${Summary} project=${project} />
         <${OpenAlerts} project=${name} />
         <${AboutFork} key=${name} project=${name} />
         ${s.complete ? html`<${Services} apps=${apps} />` : html`<p class="muted">Loading…</p>`}
@@ -65,9 +67,7 @@ export function Project({ name, tab = '', id }) {
     ${tab === 'deploys' && (id ? html`<${OneDeploy} key=${id} id=${id} />` : html`<${Deploys} project=${name} />`)}`;
 }
 
-function Summary({ name }) {
-  const [{ value: projects }] = usePolled('/project-summaries');
-  const project = projects?.find((p) => p.name === name);
+function Summary({ project }) {
   return (
     project && html`<div class="facts"><${LastRelease} project=${project} /><${Protection} project=${project} /></div>`
   );

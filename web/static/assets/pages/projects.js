@@ -80,7 +80,7 @@ function Card({ project, apps, forks }) {
   return html`<article class="card tile" data-project=${project.name}>
     <header>
       <h2><a href=${page}>${project.name}</a></h2>
-      <${ProjectState} apps=${apps} />
+      <${ProjectState} apps=${apps} failing=${project.failing} />
     </header>
     <${Addresses} apps=${apps} />
     <${LastRelease} project=${project} />

@@ -60,6 +60,11 @@ const isSameSet = (a, b) => a.name === b.name && a.by_hand === b.by_hand;
 export const hasLaterSnapshot = (release, list) =>
   list.some((d) => isSameSet(d, release) && d.number > release.number && d.snapshot);
 
+// These take the plan of a rollback with data. If only a part of the data has snapshots, it names that part in only.
+const dataFlags = ({ only }) => ' --restore-data' + (only ? ' --only ' + only.join(',') : '');
+const dataLabel = ({ only }) =>
+  only ? `Also roll back a part of the data: ${only.join(', ')}` : 'Also roll the data back';
+
 // RollBack is a button that shows the plan for going back to a release. started is called with the new release.
 export function RollBack({ release, list, started, quiet }) {
   const [busy, setBusy] = useState(false);
@@ -73,20 +78,34 @@ export function RollBack({ release, list, started, quiet }) {
       action: 'Roll back',
       form: { restoreData: false },
       command: (f) =>
-        `ltc rollback --project ${release.project} ${release.number}${f.restoreData ? ' --restore-data' : ''}`,
+        `ltc rollback --project ${release.project} ${release.number}${f.restoreData ? dataFlags(withData) : ''}`,
       danger: true,
       body: (f, set) =>
         html`${!plan.steps && html`<span class="muted">No service changes.</span>`}
           <div class="stack" aria-live="polite"><${Plan} plan=${f.restoreData ? withData : plan} /></div>
-          ${withData && html`<${Checkbox} f=${f} s=${set} name="restoreData" label="Also roll the data back" />`}
+          ${withData && html`<${Checkbox} f=${f} s=${set} name="restoreData" label=${dataLabel(withData)} />`}
           <${Failure} error=${f.restoreData && withData.error} />
           ${!f.restoreData && html`<span>${stays}</span>`}`,
-      run: async (f) => started(await call('POST', '/deploys/rollback', { ...request, restore_data: f.restoreData })),
+      run: async (f) =>
+        started(
+          await call('POST', '/deploys/rollback', { ...request, restore_data: f.restoreData, only: withData?.only }),
+        ),
     });
   const showPlan = async () => {
     setBusy(true);
-    const plan = (restore_data) => call('POST', '/deploys/rollback?dry_run=true', { ...request, restore_data });
-    const withData = hasLaterSnapshot(release, list) && plan(true).catch((err) => ({ error: err.message }));
+    const plan = (restore_data, only) =>
+      call('POST', '/deploys/rollback?dry_run=true', { ...request, restore_data, only });
+    const planPart = async (refusal) => {
+      const command = refusal.remedies?.[0]?.command;
+      if (command?.at(-2) !== '--only') throw refusal;
+      const only = command.at(-1).split(',');
+      return { ...(await plan(true, only)), only };
+    };
+    const withData =
+      hasLaterSnapshot(release, list) &&
+      plan(true)
+        .catch(planPart)
+        .catch((err) => ({ error: err.message }));
     await Promise.all([plan(false), withData]).then(confirm, showError);
     setBusy(false);
   };

@@ -7,6 +7,7 @@ import { TypedConfirmation, checkTyped } from '../data-forms.js';
 import { isActive, isCurrent, volumePath } from '../volume-lists.js';
 import { changeVolumeSettings, failOver } from '../volume-settings.js';
 import { mayChange } from '../session.js';
+import { KeptData } from '../kept-data.js';
 import { restore, undoRestore } from '../restore.js';
 import { bytes, count, mib, moment, since, volumeName as name } from '../format.js';
 
@@ -17,7 +18,8 @@ const states = {
   SPARE: ['warn', 'spare', 'an outdated duplicate; the current one is on another cell'],
   LOST: ['bad', 'lost', 'its directory is missing on the cell'],
   REMOVING: ['', 'removing', 'being deleted by the cell'],
-  replaced: ['', 'replaced', 'an orphan that is kept so that you can undo a restore'],
+  replaced: ['', 'replaced', 'other data has taken its place; see Kept data for the way back'],
+  filling: ['warn', 'being filled', 'an upgrade is writing to it'],
 };
 
 const remove = (v, done) =>
@@ -117,7 +119,8 @@ export function VolumeTable({ list, load, inFork }) {
 const conflictText = (v) => `Not updated, because the app has changed them too: ${v.conflicts.join(', ')}`;
 
 function Row({ v, shown, may, inFork, load }) {
-  const state = v.replaced && v.state === 'ORPHAN' ? 'replaced' : v.state;
+  const role = { kept: 'replaced', filling: 'filling' }[v.role];
+  const state = role && isCurrent(v) && v.state !== 'LOST' ? role : v.state;
   const [kind, word, means] = states[state] ?? ['', v.state, ''];
   return html`<tr>
     <td>
@@ -188,5 +191,6 @@ export function Volumes() {
     <${Failure} error=${error} />
     ${!list && !error && html`<p class="muted">Loading…</p>`} ${list?.length === 0 && html`<${NoVolumes} />`}
     ${list?.length > 0 && html`<${VolumeTable} list=${list} load=${load} />`}
-    ${list?.length > 500 && html`<p class="muted">The first 500 of ${list.length}.</p>`}`;
+    ${list?.length > 500 && html`<p class="muted">The first 500 of ${list.length}.</p>`}
+    <${KeptData} />`;
 }

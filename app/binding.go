@@ -1,0 +1,77 @@
+package app
+
+import (
+	"cmp"
+	"slices"
+)
+
+// A ServiceLookup returns a service by its name within a project.
+type ServiceLookup func(name string) (ServiceSpec, error)
+
+// WithBinding returns a with a binding, and with the variable of each managed database fixed. If a has that binding, it's unchanged.
+func (a App) WithBinding(b ServiceBinding, get ServiceLookup) (App, error) {
+	if slices.ContainsFunc(a.Services, b.isSame) {
+		return a, nil
+	}
+
+	a, err := a.withFixedVariables(get)
+	if err != nil {
+		return a, err
+	}
+	a.Bind(b)
+	return a.withFixedVariables(get)
+}
+
+// WithoutBinding returns a without its binding to a service. The other databases keep their variables. If the service had the usual
+// variable of its kind, and a single database of that kind is left, that one gets it as an Alias, and is returned as heir.
+func (a App) WithoutBinding(service string, get ServiceLookup) (_ App, heir ServiceBinding, err error) {
+	i := slices.IndexFunc(a.Services, func(b ServiceBinding) bool { return b.Service == service })
+	if i < 0 {
+		return a, heir, nil
+	}
+	if a, err = a.withFixedVariables(get); err != nil {
+		return a, heir, err
+	}
+
+	gone := a.Services[i]
+	a.Unbind(service)
+	spec, err := get(service)
+	if err != nil || spec.URLVariable == "" || cmp.Or(gone.Alias, gone.Variable) != spec.URLVariable {
+		return a, heir, err
+	}
+
+	var sameKind []int
+	for i, b := range a.Services {
+		other, err := get(b.Service)
+		if err != nil {
+			return a, heir, err
+		}
+		if other.Template == spec.Template {
+			sameKind = append(sameKind, i)
+		}
+	}
+	if len(sameKind) != 1 {
+		return a, heir, nil
+	}
+	a.Services[sameKind[0]].Alias = spec.URLVariable
+	return a, a.Services[sameKind[0]], nil
+}
+
+// withFixedVariables returns a with the Variable that each binding has now.
+func (a App) withFixedVariables(get ServiceLookup) (App, error) {
+	variables, err := a.URLVariables(get)
+	if err != nil {
+		return a, err
+	}
+
+	a.Services = slices.Clone(a.Services)
+	for i, b := range a.Services {
+		a.Services[i].Variable = variables[b.Service]
+	}
+	return a, nil
+}
+
+// isSame reports whether a user would ask for b and other in the same words.
+func (b ServiceBinding) isSame(other ServiceBinding) bool {
+	return b.Service == other.Service && b.Name == other.Name
+}

@@ -1,0 +1,138 @@
+package app
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// A VolumeRole says what the data in a volume is for. Backups, restores, snapshots and commands that take an app's name only mean
+// the current volumes.
+type VolumeRole string
+
+// Roles of volumes.
+const (
+	VolumeRoleCurrent VolumeRole = "current" // its app has this data, or gets it when it's started or created again
+	VolumeRoleFilling VolumeRole = "filling" // an upgrade is writing to it, so the data is incomplete
+	VolumeRoleKept    VolumeRole = "kept"    // other data has taken its place
+)
+
+// RoleOf returns the role of v. inDatabase is the role that the record of a managed database gives it, or empty.
+func RoleOf(v VolumeStatus, inDatabase VolumeRole) VolumeRole {
+	if v.State == VolumeSpare || v.IsSetAside() {
+		return VolumeRoleKept
+	}
+	return cmp.Or(inDatabase, VolumeRoleCurrent)
+}
+
+// IsCurrent reports whether v has VolumeRoleCurrent. It also works for a brain of version 0.3.0, which names no roles.
+func (v VolumeStatus) IsCurrent() bool { return RoleOf(v, v.Role) == VolumeRoleCurrent }
+
+// A KeptOrigin says what has replaced KeptData.
+type KeptOrigin string
+
+// Origins of kept data.
+const (
+	KeptByRestore  KeptOrigin = "restore"  // of a backup, or the import of an archive
+	KeptByUpgrade  KeptOrigin = "upgrade"  // or another change of a database's version
+	KeptByImport   KeptOrigin = "import"   // of a dump
+	KeptByRollback KeptOrigin = "rollback" // to a snapshot
+	KeptByFailover KeptOrigin = "failover" // or the restore of a lost volume that has turned up again
+	KeptByRemoval  KeptOrigin = "removal"  // of its app
+)
+
+// KeptData is data that no app uses any more. It stays until a user deletes it.
+type KeptData struct {
+	Name   string     `json:"name"`            // of the volume, the snapshot, or the database in its server
+	Owner  string     `json:"owner"`           // a unique name in the project that it belongs to
+	From   string     `json:"from"`            // the volume or the database whose data it was
+	Origin KeptOrigin `json:"origin"`          // what has replaced it
+	At     time.Time  `json:"at,omitzero"`     // when it was replaced; zero if that is unknown
+	Bytes  int64      `json:"bytes,omitempty"` // 0 if unknown, as for a snapshot, which shares its blocks
+
+	WayBack Remedy `json:"way_back"` // it has no command if there is none, and its effect is then a sentence of advice
+	Delete  Remedy `json:"delete"`   // the command that deletes it for good
+}
+
+// KeptInVolumes returns the kept data among volumes and in their snapshots. database returns nil unless an app is a managed database.
+func KeptInVolumes(volumes []VolumeStatus, database func(name string) *Database) (all []KeptData) {
+	for _, v := range volumes {
+		if v.Removing {
+			continue
+		}
+		if v.Role == VolumeRoleKept || v.State == VolumeOrphan {
+			all = append(all, keptVolume(v, database(v.App)))
+		}
+		all = append(all, keptSnapshots(v)...)
+	}
+	return all
+}
+
+func keptVolume(v VolumeStatus, db *Database) KeptData {
+	name := v.VolumeKey.String()
+	k := KeptData{Name: name, Owner: v.Owner(), From: name, Bytes: v.Bytes}
+	k.Delete = NewRemedy("deletes it", "volume", "remove", name)
+
+	switch {
+	case v.State == VolumeSpare:
+		k.Origin = KeptByFailover
+		k.WayBack.Effect = fmt.Sprintf("copy its files from %s in the data directory of cell %s", v.Dir, v.Cell)
+		k.Delete = NewRemedy("deletes it", "volume", "remove", v.ID, "--cell", v.Cell)
+	case v.Replaced != nil:
+		k.Origin = KeptByRestore
+		k.From = v.Replaced.Volume.String()
+		k.At = v.Replaced.At
+		k.WayBack = NewRemedy("puts it back", "volume", "restore", "--undo", name)
+	case v.Role == VolumeRoleKept && db != nil:
+		k.Origin = KeptByUpgrade
+		k.From = v.App
+		k.WayBack = NewRemedy("returns to it", "service", "rollback", v.App)
+		if len(db.Kept) > 0 && db.Kept[0].Volume != v.Name {
+			k.WayBack = Remedy{Effect: fmt.Sprintf("'ltc service rollback %s' returns to it once %s is deleted", v.App, db.Kept[0].Key(v.App))}
+		}
+	default:
+		k.Origin = KeptByRemoval
+		k.WayBack = NewRemedy("saves its files", "volume", "export", name, v.Name+".tar")
+	}
+	return k
+}
+
+func keptSnapshots(v VolumeStatus) (all []KeptData) {
+	name := v.VolumeKey.String()
+	add := func(s Snapshot, origin KeptOrigin, wayBack Remedy) {
+		k := KeptData{Name: "snapshot " + s.Name, Owner: v.Owner(), From: name, Origin: origin, At: s.At, WayBack: wayBack}
+		k.Delete = NewRemedy("deletes it", "volume", "snapshots", "remove", name, s.Name)
+		if !slices.ContainsFunc(all, func(other KeptData) bool { return other.Name == k.Name }) {
+			all = append(all, k)
+		}
+	}
+
+	for _, s := range v.Stranded {
+		as := JoinName("stranded-"+DeriveGUID(v.ID, s.Name)[:8], ProjectOf(v.Owner())) + "/data/0"
+		add(s.Snapshot, KeptByFailover, NewRemedy("opens it as a new volume", "volume", "rollback", name, s.Name, "--as", as))
+	}
+	for _, s := range cmp.Or(v.Image, &VolumeImage{}).Snapshots {
+		if s.Kind == SnapshotReplaced {
+			add(s, KeptByRollback, NewRemedy("puts it back", "volume", "rollback", name, s.Name))
+		}
+	}
+	return all
+}
+
+// KeptByImports returns the data that imports have replaced in a database's server. bytes has the sizes by name, and each name ends
+// with its time, as in app_before_import_20261224_033000.
+func KeptByImports(database string, bytes map[string]int64) (all []KeptData) {
+	const layout = "20060102_150405"
+
+	for name, size := range bytes {
+		k := KeptData{Name: name, Owner: database, From: database, Origin: KeptByImport, Bytes: size}
+		k.At, _ = time.Parse(layout, name[max(0, len(name)-len(layout)):]) // otherwise it's unknown
+		k.WayBack = NewRemedy("saves it as a dump", "service", "dump", database, name+".dump", "--database", name)
+		k.Delete = NewRemedy("deletes all that imports have replaced", "service", "prune", database)
+		all = append(all, k)
+	}
+
+	slices.SortFunc(all, func(a, b KeptData) int { return cmp.Or(b.At.Compare(a.At), cmp.Compare(a.Name, b.Name)) })
+	return all
+}

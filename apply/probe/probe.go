@@ -1,0 +1,269 @@
+// Package probe finds out whether a new version answers with errors where the old one didn't. It makes its own requests, straight to
+// an instance, so what visitors send or get never counts.
+package probe
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"lattice/app"
+	"lattice/app/sessions"
+	"lattice/apply/database"
+	"lattice/internal/backoff"
+)
+
+const (
+	maxPages        = 20
+	maxHeaderBytes  = 64 << 10
+	baselineTimeout = 2 * time.Second // a slower page isn't checked
+	answerTimeout   = 5 * time.Second
+	interval        = 500 * time.Millisecond
+
+	errorPatience   = 10 * time.Second
+	gatewayPatience = 2 * time.Minute // a proxy answers 502 while the app behind it starts
+)
+
+// A Page is the start of one of an app's routes.
+type Page struct {
+	App  string `json:"app"`
+	Path string `json:"path"` // begins with a slash
+}
+
+func (p Page) String() string { return p.Path + " of " + p.App }
+
+// A Prober makes the requests. Both fields are required, and are called concurrently.
+type Prober struct {
+	Status func(ctx context.Context, name string) (app.Status, error) // with the app's URLs
+	Open   func(context.Context, app.Instance, sessions.Request) (sessions.Conn, error)
+}
+
+// Pages returns the first 20 pages of apps.
+func (p Prober) Pages(ctx context.Context, apps []string) (pages []Page) {
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(apps))) {
+		if s, err := p.Status(ctx, name); err == nil {
+			pages = append(pages, pagesOf(s)...)
+		}
+	}
+	return pages[:min(len(pages), maxPages)]
+}
+
+// Working returns the Pages that answer without an error now. It wakes no app.
+func (p Prober) Working(ctx context.Context, apps []string) []Page {
+	pages := p.Pages(ctx, apps)
+	var asking sync.WaitGroup
+	for i, page := range pages {
+		asking.Go(func() {
+			if code := p.ask(ctx, page, 0, baselineTimeout); code == 0 || code >= http.StatusInternalServerError {
+				pages[i] = Page{}
+			}
+		})
+	}
+	asking.Wait()
+	return slices.DeleteFunc(pages, func(page Page) bool { return page.App == "" })
+}
+
+// pagesOf returns the pages of an app that may speak HTTP.
+func pagesOf(s app.Status) (pages []Page) {
+	isDatabase := s.App.IsDatabase() || database.ForImage(database.Image{Name: s.App.Image}) != nil
+	if isDatabase || s.App.NoImpliedChecks || s.App.Origin.OneOff {
+		return nil
+	}
+
+	for _, r := range routesOf(s) {
+		if page := (Page{App: s.App.Name, Path: pathOf(r)}); !slices.Contains(pages, page) {
+			pages = append(pages, page)
+		}
+	}
+	return pages
+}
+
+func routesOf(s app.Status) []app.Route {
+	if s.App.HasDefaultRoutes() {
+		return s.DefaultRoutes()
+	}
+	return s.App.Routes
+}
+
+func pathOf(r app.Route) string { return "/" + strings.TrimPrefix(r.Path, "/") }
+
+// A Verdict is what has become of a page.
+type Verdict int
+
+// Verdicts.
+const (
+	Unknown    Verdict = iota // it gives no answer, or something that it needs is down
+	Works                     // it has answered without an error
+	Overloaded                // it says that it's unavailable, which its visitors can cause
+	Broken                    // all answers were errors, for longer than a start takes
+)
+
+// A Result is the verdict on a page.
+type Result struct {
+	Page
+	Verdict Verdict
+	Code    int // of the last answer; 0 if there was none
+}
+
+// Err returns the error of a page that is Broken, and otherwise nil.
+func (r Result) Err() error {
+	if r.Verdict != Broken {
+		return nil
+	}
+	return fmt.Errorf("%s answers GET %s with the status %d, which its former version didn't", r.App, r.Path, r.Code)
+}
+
+// Rules say how patient Verify is. The zero value asks a page once unless it answers with an error.
+type Rules struct {
+	Silence     time.Duration         // how long to wait for a first answer
+	HasVisitors bool                  // 503 and 504 then don't count as errors
+	IsExcused   func(app string) bool // whether an error may be due to something else; may be nil
+}
+
+// An attempt is a request for a page.
+type attempt struct {
+	code      int           // 0: no answer
+	elapsed   time.Duration // since the first attempt
+	failedFor time.Duration // since the first error
+	hasFailed bool          // this attempt or an earlier one has got an error
+	isExcused bool
+}
+
+// judge returns the verdict after an attempt, unless it takes another one.
+func (r Rules) judge(a attempt) (v Verdict, isFinal bool) {
+	isUnavailable := a.code == http.StatusServiceUnavailable || a.code == http.StatusGatewayTimeout
+	switch {
+	case a.code == 0 && a.hasFailed:
+		return Unknown, a.failedFor >= gatewayPatience
+	case a.code == 0:
+		return Unknown, a.elapsed >= r.Silence
+	case a.code < http.StatusInternalServerError:
+		return Works, true
+	case a.isExcused:
+		return Unknown, true
+	case isUnavailable && r.HasVisitors:
+		return Overloaded, a.failedFor >= errorPatience
+	case isUnavailable, a.code == http.StatusBadGateway:
+		return Broken, a.failedFor >= gatewayPatience
+	}
+	return Broken, a.failedFor >= errorPatience
+}
+
+// Verify asks each page until there is a verdict. If ctx ends first, that is Unknown.
+func (p Prober) Verify(ctx context.Context, pages []Page, rules Rules) []Result {
+	results := make([]Result, len(pages))
+	var asking sync.WaitGroup
+	for i, page := range pages {
+		asking.Go(func() { results[i] = p.verify(ctx, page, rules) })
+	}
+	asking.Wait()
+	return results
+}
+
+func (p Prober) verify(ctx context.Context, page Page, rules Rules) Result {
+	began := time.Now()
+	var firstError time.Time
+	for n := 0; ; n++ {
+		a := attempt{code: p.ask(ctx, page, n, answerTimeout), elapsed: time.Since(began)}
+		if a.code >= http.StatusInternalServerError {
+			a.isExcused = rules.IsExcused != nil && rules.IsExcused(page.App)
+			if firstError.IsZero() {
+				firstError = time.Now()
+			}
+		}
+		if a.hasFailed = !firstError.IsZero(); a.hasFailed {
+			a.failedFor = time.Since(firstError)
+		}
+
+		if verdict, isFinal := rules.judge(a); isFinal {
+			return Result{Page: page, Verdict: verdict, Code: a.code}
+		}
+		if !backoff.Sleep(ctx, interval) {
+			return Result{Page: page, Code: a.code}
+		}
+	}
+}
+
+// Ask returns the status with which a page answers now, or 0.
+func (p Prober) Ask(ctx context.Context, page Page) int { return p.ask(ctx, page, 0, answerTimeout) }
+
+// ask is Ask for the nth attempt. The instances take turns.
+func (p Prober) ask(ctx context.Context, page Page, n int, timeout time.Duration) int {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+
+	s, err := p.Status(ctx, page.App)
+	if err != nil {
+		return 0
+	}
+	awake := slices.DeleteFunc(slices.Clone(s.Instances), func(in app.Instance) bool {
+		return !in.IsCurrent(s.App) || !in.Accepting() || in.Asleep() || in.Paused
+	})
+	port, request := requestFor(s, page)
+	if len(awake) == 0 || port == 0 {
+		return 0
+	}
+
+	conn, err := p.Open(ctx, awake[n%len(awake)], sessions.Request{Kind: sessions.KindDial, Host: "localhost", Port: port})
+	if err != nil {
+		return 0
+	}
+	defer conn.Abort()
+	defer context.AfterFunc(ctx, conn.Abort)()
+
+	if _, err := sessions.WaitOpened(conn); err != nil || conn.Send(sessions.ChanStdin, request) != nil {
+		return 0
+	}
+	return statusIn(sessions.ReadStream(conn, sessions.ChanStdout))
+}
+
+// requestFor returns a request like those that the router sends for a page, and its port. That is 0 if the app has no such route.
+func requestFor(s app.Status, page Page) (port int, request []byte) {
+	routes := routesOf(s)
+	i := slices.IndexFunc(routes, func(r app.Route) bool { return pathOf(r) == page.Path })
+	if i < 0 {
+		return 0, nil
+	}
+
+	port = routes[i].Port
+	if known := s.KnownPorts(); port == 0 && len(known) > 0 {
+		port = known[0]
+	}
+
+	host := routes[i].Host
+	for _, text := range s.URLs { // they have the cluster's domain
+		if u, err := url.Parse(text); err == nil && !strings.Contains(host, ".") && strings.HasPrefix(u.Hostname(), host+".") {
+			host = u.Hostname()
+		}
+	}
+
+	r := http.Request{URL: &url.URL{Path: page.Path}, Host: strings.Replace(host, "*", "www", 1), Close: true}
+	r.Header = http.Header{"User-Agent": {"lattice-probe"}, "Accept": {"*/*"}, "X-Forwarded-Proto": {"https"}}
+	var written bytes.Buffer
+	if r.Write(&written) != nil {
+		return 0, nil
+	}
+	return port, written.Bytes()
+}
+
+// statusIn returns the status of the final HTTP response in a stream, or 0.
+func statusIn(stream io.Reader) int {
+	buffered := bufio.NewReader(io.LimitReader(stream, maxHeaderBytes))
+	for {
+		response, err := http.ReadResponse(buffered, nil) // closing its body would read that to its end
+		if err != nil {
+			return 0
+		}
+		if response.StatusCode >= http.StatusOK {
+			return response.StatusCode
+		}
+	}
+}

@@ -1,0 +1,63 @@
+package cluster
+
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"lattice/api/client"
+	"lattice/app"
+	"lattice/app/human"
+	"lattice/cli/cmdutil"
+)
+
+func newVolumeKept(st *cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "kept",
+		Short: "List the data that was replaced, and how to get it back or delete it",
+		Long: `List the data that restores, rollbacks, upgrades, imports, failovers and removals have left behind. It's
+kept until you delete it, and most of it is in no backup.
+
+What an import has replaced is inside its database, so it's only listed while that is running.`,
+		Example: st.Program + " volume kept\n" + st.Program + " volume kept --project shop",
+	}
+
+	return cmdutil.ListCommand(st, cmd, cmdutil.List[app.KeptData]{
+		Items: "kept data",
+		Fetch: (*client.Client).KeptData,
+		Table: func(all []app.KeptData) *cmdutil.Table { return keptTable(st.Program, all) },
+		Name:  func(k app.KeptData) string { return k.Name },
+		App:   func(k app.KeptData) string { return k.Owner },
+		None:  "No data is kept.",
+	})
+}
+
+// keptTable has a few rows for each element, because its commands are too long for columns.
+func keptTable(program string, all []app.KeptData) *cmdutil.Table {
+	command := func(r app.Remedy) string {
+		if len(r.Command) == 0 {
+			return r.Effect
+		}
+		return program + " " + strings.Join(r.Command, " ")
+	}
+
+	var t cmdutil.Table
+	for i, k := range all {
+		if i > 0 {
+			t.Row("", "")
+		}
+
+		origin := "the " + string(k.Origin) + " of " + k.From
+		if !k.At.IsZero() {
+			origin += ", at " + cmdutil.LocalTime(k.At)
+		}
+		t.Row("Data", cmdutil.Styled(k.Name, cmdutil.Bold))
+		t.Row("Left by", origin)
+		if k.Bytes > 0 {
+			t.Row("Size", human.Size(k.Bytes))
+		}
+		t.Row("Way back", command(k.WayBack))
+		t.Row("Delete", command(k.Delete))
+	}
+	return &t
+}

@@ -1,0 +1,83 @@
+package databases
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"lattice/app"
+	"lattice/app/sessions"
+	"lattice/apply/database"
+)
+
+// VolumeRole returns the role that the record of a managed database gives a volume, or "".
+func (m *Manager) VolumeRole(key app.VolumeKey) app.VolumeRole {
+	rec, exists := m.records.Get(key.App)
+	if !exists || key.Index != 0 {
+		return ""
+	}
+	return rec.inStore(m.cfg.StoreID).roleOf(key.Name)
+}
+
+func (r record) roleOf(volume string) app.VolumeRole {
+	switch i := slices.IndexFunc(r.Versions, func(v version) bool { return v.Volume == volume }); {
+	case r.Change != nil && slices.Contains(r.Change.Scratch, volume):
+		return app.VolumeRoleFilling
+	case i == 0:
+		return app.VolumeRoleCurrent
+	case i > 0:
+		return app.VolumeRoleKept
+	}
+	return ""
+}
+
+// KeptData implements server.Databases.
+func (m *Manager) KeptData(ctx context.Context) []app.KeptData {
+	const timeout, atOnce = 10 * time.Second, 4
+
+	all := app.KeptInVolumes(m.cfg.Scheduler.Volumes().List(), m.Server)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+
+	var mu sync.Mutex
+	var asking errgroup.Group
+	asking.SetLimit(atOnce)
+	for _, s := range m.cfg.Scheduler.Statuses() {
+		asking.Go(func() error {
+			found := m.keptByImports(ctx, s)
+			mu.Lock()
+			defer mu.Unlock()
+			all = append(all, found...)
+			return nil
+		})
+	}
+
+	_ = asking.Wait() // nothing fails
+	return all
+}
+
+// keptByImports asks an app's server, if it has one that is awake, and the principal of ctx may enter it.
+func (m *Manager) keptByImports(ctx context.Context, s app.Status) []app.KeptData {
+	t := database.ForImage(database.Image{Name: s.App.Image})
+	if s.App.IsDatabase() {
+		t, _ = database.Find(s.App.ServiceTemplate) // nil if this version doesn't have it
+	}
+	i := slices.IndexFunc(s.Instances, func(in app.Instance) bool { return in.Accepting() && !in.Asleep() && !in.Paused })
+	if t == nil || i < 0 || s.App.IsUpgrading() {
+		return nil
+	}
+
+	sizes, _ := m.serverIn(s.App, t, s.Instances[i]).KeptSizes(ctx) // the list says that it only has the servers that answer
+	return app.KeptByImports(s.App.Name, sizes)
+}
+
+// serverIn returns the server in an instance, for the principal of each call's context.
+func (m *Manager) serverIn(a app.App, t *database.Template, in app.Instance) *database.Server {
+	open := func(ctx context.Context, r sessions.Request) (sessions.Conn, error) {
+		return m.cfg.Sessions.Open(ctx, ctx, sessions.Spec{Actor: app.ActorFromContext(ctx), Target: in, Request: r, NoEvents: true})
+	}
+	return &database.Server{App: a, Template: t, Open: open}
+}

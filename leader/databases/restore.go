@@ -1,0 +1,213 @@
+package databases
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"lattice/api"
+	"lattice/api/server"
+	"lattice/app"
+	"lattice/apply/database"
+	"lattice/operations"
+)
+
+// A backup of a database says which version has written it. If the database runs another one, or doesn't exist, the backup gets a
+// volume of its own, and the database is switched to that as after an upgrade.
+
+// Describe returns what a backup of a volume has to say, or the zero value unless it's the current volume of a managed database.
+func (m *Manager) Describe(key app.VolumeKey) app.DatabaseBackup {
+	s, err := m.load(key.App)
+	if err != nil || s.Change != nil || s.Versions[0].Key(key.App) != key {
+		return app.DatabaseBackup{}
+	}
+
+	v := s.Versions[0]
+	return app.DatabaseBackup{
+		Template: s.Template,
+		Image:    v.Image,
+		Digest:   v.Digest,
+		Major:    v.Major,
+		Variant:  v.Variant,
+		Args:     strings.Join(s.status.App.Args, "\n"),
+		MemoryMB: s.status.App.MemoryMB,
+	}
+}
+
+// canRead reports whether the image of v can use the data in a backup.
+func (v version) canRead(b app.VolumeBackup) bool {
+	if v.Volume == b.Volume.Name && v.Major == b.Database.Major {
+		return !database.SortsDifferently(v.Variant, b.Database.Variant)
+	}
+	return v.Major != "" && v.Major == b.Database.Major && v.Variant == b.Database.Variant
+}
+
+// volumeFor returns the name of a new volume for a backup, which is the one that it had if that is free.
+func (r record) volumeFor(b app.VolumeBackup, volumes map[string]app.VolumeStatus) string {
+	isOfOtherVersion := func(v version) bool { return v.Volume == b.Volume.Name && !v.canRead(b) }
+	if volumes[b.Volume.Name].ID == "" && !slices.ContainsFunc(r.Versions, isOfOtherVersion) {
+		return b.Volume.Name
+	}
+	return r.freeVolume("data", volumes)
+}
+
+// Restore implements server.Databases.
+func (m *Manager) Restore(
+	ctx context.Context, backups []app.VolumeBackup, check server.AppCheck, restore func(targets map[string]app.VolumeKey) error,
+) error {
+	targets := map[string]app.VolumeKey{}
+	var switches []func() error
+	for _, b := range backups {
+		name := b.Volume.App
+		now, _ := m.cfg.Scheduler.Status(name) // there may be none
+		if b.Database.Template == "" || (now.App.Image != "" && !now.App.IsDatabase()) {
+			continue
+		}
+
+		unlock, err := m.lock(ctx, name)
+		if err != nil {
+			return err
+		}
+		defer unlock()
+
+		to, isCurrent, err := m.prepareRestore(ctx, b, check)
+		if err != nil {
+			return err
+		}
+		targets[b.Name] = to.Key(name)
+		if !isCurrent {
+			switches = append(switches, func() error { return m.switchTo(operations.ForUndo(ctx), b, to, check) })
+		}
+	}
+
+	if err := restore(targets); err != nil {
+		return err
+	}
+	for _, finish := range switches {
+		if err := finish(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// prepareRestore returns the version that gets the data of a backup, and whether the database runs that one. If not, it's recorded as
+// a kept one.
+func (m *Manager) prepareRestore(ctx context.Context, b app.VolumeBackup, check server.AppCheck) (to version, isCurrent bool, err error) {
+	name := b.Volume.App
+	t, err := database.Find(b.Database.Template)
+	if err != nil {
+		return to, false, err
+	}
+
+	s, missing := m.load(name)
+	switch {
+	case missing != nil:
+		if s.record, err = m.recordFor(name, "", t); err != nil {
+			return to, false, err
+		}
+	case s.Change != nil:
+		return to, false, errBusy(name)
+	case s.Template != t.Name:
+		return to, false, app.Conflict("%s is a %s database, but the backup is of a %s one: restore it as another volume with --as",
+			name, s.Template, t.Name)
+	case s.Versions[0].canRead(b):
+		return s.Versions[0], true, nil
+	}
+
+	volumes := m.volumesOf(name)
+	if missing != nil { // the names of versions without data are free
+		s.Versions = slices.DeleteFunc(slices.Clone(s.Versions), func(v version) bool { return volumes[v.Volume].ID == "" })
+	}
+	if to, err = m.versionFor(ctx, t, s, b, check); err != nil {
+		return to, false, err
+	}
+
+	to.Volume = s.volumeFor(b, volumes)
+	next := s.withCurrent(to)
+	if len(s.Versions) > 0 && s.Versions[0].Volume != to.Volume {
+		next = next.withCurrent(s.Versions[0])
+	}
+	return to, false, m.save(name, next)
+}
+
+// versionFor returns a version, without a volume, that can read a backup. It prefers the image that the backup's tag has now.
+func (m *Manager) versionFor(
+	ctx context.Context, t *database.Template, s service, b app.VolumeBackup, check server.AppCheck,
+) (version, error) {
+	images := []string{b.Database.Image}
+	if b.Database.Digest != "" && !strings.Contains(b.Database.Image, "@") {
+		images = append(images, b.Database.Image+"@"+b.Database.Digest)
+	}
+
+	var failure error
+	for _, image := range images {
+		a, err := t.App(ctx, b.Volume.App, app.DatabaseVersion{Volume: b.Volume.Name, Image: image}, s.Variables)
+		if err != nil {
+			return version{}, err
+		}
+		if err := check(app.App{}, a); err != nil {
+			return version{}, err
+		}
+
+		v, err := m.resolve(ctx, t, a)
+		v.Volume = b.Volume.Name
+		if err == nil && v.canRead(b) {
+			return v, nil
+		}
+		failure = cmp.Or(failure, err)
+	}
+
+	reason := "is another version now"
+	if failure != nil {
+		reason = fmt.Sprintf("isn't available (%v)", failure)
+	}
+	return version{}, app.Conflict("nothing was restored, because %s needs %s %s, and the image %s %s: push or allow that image",
+		b.Name, t.Name, b.Database.Major, b.Database.Image, reason)
+}
+
+// switchTo makes a locked database run the version that has got the data of a backup, and creates the database if necessary.
+func (m *Manager) switchTo(ctx context.Context, b app.VolumeBackup, to version, check server.AppCheck) error {
+	name := b.Volume.App
+	op := operations.FromContext(ctx)
+	s, missing := m.load(name)
+	if missing != nil {
+		return m.createFrom(ctx, b, to, check)
+	}
+
+	from := s.Versions[0]
+	s.Change = &change{From: from.Volume, Args: s.status.App.Args}
+	if err := m.save(name, s.withCurrent(to)); err != nil {
+		return err
+	}
+	if err := m.settle(ctx, name, op.SetStep); err != nil {
+		m.adoptChange(name)
+		return app.Conflict("the backup is restored as %s, but %s doesn't run on it: %v", to.Key(name), name, err)
+	}
+
+	op.Printf("%s now runs %s, which has written the backup. The data of %s is kept, and 'ltc service rollback %[1]s' returns to it.",
+		name, to.Image, from.Image)
+	return nil
+}
+
+func (m *Manager) createFrom(ctx context.Context, b app.VolumeBackup, to version, check server.AppCheck) error {
+	name := b.Volume.App
+	rec, _ := m.records.Get(name)
+	if err := m.save(name, rec.withCurrent(to)); err != nil {
+		return err
+	}
+
+	r := request{DatabaseRequest: api.DatabaseRequest{Template: rec.Template, MemoryMB: b.Database.MemoryMB}}
+	if b.Database.Args != "" {
+		r.args = strings.Split(b.Database.Args, "\n")
+	}
+	if err := m.create(ctx, name, r, check); err != nil {
+		return app.WithRemedies(app.Conflict("the backup is restored as %s, but the database can't be created: %v", to.Key(name), err),
+			app.NewRemedy("tries again", "service", "create", name, rec.Template))
+	}
+
+	operations.FromContext(ctx).Printf("The database %s was created from its backup, with %s.", name, to.Image)
+	return nil
+}

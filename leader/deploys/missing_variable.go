@@ -1,0 +1,32 @@
+package deploys
+
+import (
+	"regexp"
+	"slices"
+)
+
+const variableName = `([A-Z][A-Z0-9]*(?:_[A-Z0-9]+)+)`
+
+var requiredVariable = regexp.MustCompile(`required variable (\w+)`) // in compose-go's words
+
+// complaints match the words in which programs commonly say that they lack a variable, whose name is the group.
+var complaints = []*regexp.Regexp{
+	regexp.MustCompile(`(?:KeyError: |key not found: |UndefinedValueError: )['"]?` + variableName),
+	regexp.MustCompile(variableName + `['"\x60]?:? (?i:(?:environment variable |env var )?(?:is |was )?` +
+		`(?:not set|not defined|not found|not provided|undefined|unset|missing|required|must be set|parameter not set|unbound variable))`),
+	regexp.MustCompile(`(?i:missing|required|please set|set the|environment variable not found|could not resolve placeholder)` +
+		`(?i: (?:required|environment|env|variable|var|key))*:? ['"\x60]?` + variableName),
+}
+
+// missingVariables returns the sorted names of the variables that a program's output complains of, unless they are set.
+func missingVariables(output string, set map[string]string) (names []string) {
+	for _, pattern := range complaints {
+		for _, match := range pattern.FindAllStringSubmatch(output, 10) {
+			if set[match[1]] == "" {
+				names = append(names, match[1])
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}

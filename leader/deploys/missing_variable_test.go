@@ -1,0 +1,25 @@
+package deploys
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestMissingVariables(t *testing.T) {
+	for output, want := range map[string]string{
+		"KeyError: 'SECRET_KEY'":                               "SECRET_KEY",
+		"Error: Missing required environment variable API_KEY": "API_KEY",
+		"sh: DB_HOST: parameter not set":                       "DB_HOST",
+		"panic: STRIPE_KEY is not set":                         "STRIPE_KEY",
+		"Could not resolve placeholder 'SMTP_HOST' in value":   "SMTP_HOST",
+		`key not found: "REDIS_URL" (KeyError)`:                "REDIS_URL",
+		"Error: column owner has 42 null values":               "",
+		"code: 'MODULE_NOT_FOUND'":                             "",
+		"KeyError: 'name'":                                     "",
+		"IS_SET is required to be a number":                    "",
+	} {
+		if got := strings.Join(missingVariables(output, map[string]string{"IS_SET": "x"}), " "); got != want {
+			t.Errorf("%s: got %q", output, got)
+		}
+	}
+}

@@ -1,0 +1,236 @@
+package clustertest_test
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"lattice/api"
+	"lattice/app"
+	"lattice/apply"
+	"lattice/apply/source"
+	"lattice/test/clustertest"
+)
+
+// A checkedShop has a migration, and a site that answers with the status in its variable.
+type checkedShop struct {
+	*clustertest.Cluster
+	t   *testing.T
+	dir string
+
+	mu         sync.Mutex
+	migrations []string // the versions that have begun to run
+}
+
+const checkedShopFile = `name: shop
+services:
+  migrate: {image: cluster/shop/web, command: [migrate], environment: [V]}
+  web:
+    image: cluster/shop/web
+    command: [site]
+    environment: [V]
+    depends_on: {migrate: {condition: service_completed_successfully}}
+    x-lattice: {routes: ["web-shop:8080"]}
+`
+
+func TestReleasesAreChecked(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]func(*checkedShop){
+		"failed migration":    (*checkedShop).testFailedMigrationGoesBack,
+		"cancelled migration": (*checkedShop).testCancelledMigrationGoesBackLater,
+		"rollback":            (*checkedShop).testRolledBackMigrationGoesBack,
+		"broken page":         (*checkedShop).testBrokenPageFailsTheRelease,
+		"visitors":            (*checkedShop).testVisitorsForceNoRollback,
+		"edit":                (*checkedShop).testBrokenEditGoesBack,
+		"removal":             (*checkedShop).testRemovalEndsAlerts,
+	} {
+		runVirtual(t, name, func(t *testing.T) { test(newCheckedShop(t)) })
+	}
+}
+
+func newCheckedShop(t *testing.T) *checkedShop {
+	c := &checkedShop{Cluster: clustertest.New(t), t: t, dir: filepath.Join(t.TempDir(), "shop")}
+	c.AddCell("a")
+	check(t, c.PushImage("cluster/shop/web", c.Ready.Token))
+	check(t, os.Mkdir(c.dir, 0o700))
+	check(t, os.WriteFile(filepath.Join(c.dir, "compose.yaml"), []byte(checkedShopFile), 0o600))
+
+	c.Program("migrate", func(p *clustertest.Process) int {
+		c.mu.Lock()
+		c.migrations = append(c.migrations, p.Getenv("V"))
+		c.mu.Unlock()
+
+		p.Println("migrating to " + p.Getenv("V"))
+		if !p.Sleep(5*time.Second) || p.Getenv("V") == "bad" {
+			return 1
+		}
+		return 0
+	})
+	c.Program("site", site)
+
+	check(t, c.up("200"))
+	return c
+}
+
+// site answers with the status in V, and with 500 for any other path than the front page.
+func site(p *clustertest.Process) int {
+	srv := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		status := http.StatusInternalServerError
+		if r.URL.Path == "/" {
+			_, _ = fmt.Sscan(p.Getenv("V"), &status)
+		}
+		w.WriteHeader(status)
+	})}
+	if p.Serve(srv) != nil {
+		return 1
+	}
+	defer srv.Close()
+
+	<-p.Stopped
+	return 0
+}
+
+func (c *checkedShop) up(version string) error {
+	files := must(source.Load(c.t.Context(), source.Source{Dir: c.dir, Host: "laptop", Env: map[string]string{"V": version}}))(c.t)
+	return reserveAndUp(c.t.Context(), &apply.Env{Brain: c.Client, Progress: apply.Silent{}, Force: true}, files)
+}
+
+// expect requires a status from the site, and the migrations so far.
+func (c *checkedShop) expect(status int, migrations string) {
+	c.t.Helper()
+	time.Sleep(time.Minute)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if got, _ := c.Get("web-shop", "/"); got != status || strings.Join(c.migrations, " ") != migrations {
+		c.t.Fatalf("got %d after the migrations %v, want %d after %s", got, c.migrations, status, migrations)
+	}
+}
+
+func (c *checkedShop) stopAndStart() {
+	check(c.t, c.StopProject(c.t.Context(), "shop"))
+	check(c.t, c.StartProject(c.t.Context(), "shop"))
+}
+
+func (c *checkedShop) lastOutput() string {
+	var text strings.Builder
+	must(c.FollowRelease(c.t.Context(), must(c.Releases(c.t.Context()))(c.t)[0].ID, func(s string) { text.WriteString(s) }))(c.t)
+	return text.String()
+}
+
+func (c *checkedShop) expectOutput(texts ...string) {
+	c.t.Helper()
+	for _, text := range texts {
+		if got := c.lastOutput(); !strings.Contains(got, text) {
+			c.t.Errorf("%q is missing in:\n%s", text, got)
+		}
+	}
+}
+
+func (c *checkedShop) testFailedMigrationGoesBack() {
+	if c.up("bad") == nil {
+		c.t.Fatal("it has succeeded")
+	}
+	c.expectOutput("migrate | migrating to bad", "without being run")
+	c.expect(200, "200 bad")
+	if all := must(c.Alerts(c.t.Context()))(c.t); len(all) > 0 {
+		c.t.Errorf("there are alerts: %v", all)
+	}
+
+	c.stopAndStart()
+	c.expect(200, "200 bad 200")
+	check(c.t, c.up("201"))
+	c.expect(201, "200 bad 200 201")
+}
+
+func (c *checkedShop) testCancelledMigrationGoesBackLater() {
+	var deploying sync.WaitGroup
+	deploying.Go(func() { _ = c.up("201") })
+	time.Sleep(2 * time.Second)
+	check(c.t, c.CancelRelease(c.t.Context(), must(c.Releases(c.t.Context()))(c.t)[0].ID))
+	deploying.Wait()
+
+	c.Brain.Stop()
+	c.Brain.Start()
+	c.expect(200, "200 201")
+	c.stopAndStart()
+	c.expect(200, "200 201 200")
+}
+
+func (c *checkedShop) testRolledBackMigrationGoesBack() {
+	check(c.t, c.up("201"))
+	must(c.RollBackProject(c.t.Context(), app.ProjectRollback{Project: "shop"}))(c.t)
+	c.expectOutput("Checked: web.shop answers GET / with the status 200")
+	c.expect(200, "200 201")
+
+	c.stopAndStart()
+	c.expect(200, "200 201 200")
+}
+
+func (c *checkedShop) testBrokenPageFailsTheRelease() {
+	if err := c.up("500"); !strings.Contains(fmt.Sprint(err), "with the status 500") {
+		c.t.Fatalf("got %v", err)
+	}
+	c.expectOutput("migrate.shop had completed", "the former version of web.shop answers GET / with the status 200")
+	c.expect(200, "200 500")
+}
+
+func (c *checkedShop) testVisitorsForceNoRollback() {
+	var visiting sync.WaitGroup
+	visiting.Go(func() {
+		for range 120 {
+			c.Get("web-shop", "/provoke")
+			time.Sleep(time.Second)
+		}
+	})
+	check(c.t, c.up("201"))
+	visiting.Wait()
+
+	_, body := caller{c.Client, c.Ready.Token}.send(c.t, c.Cluster, http.MethodGet, "/api/v1/project-summaries", "")
+	summaries := decoded[[]api.ProjectSummary](c.t, []byte(body))
+	if !slices.ContainsFunc(summaries, func(s api.ProjectSummary) bool { return slices.Contains(s.Failing, "web.shop") }) {
+		c.t.Errorf("the project looks fine: %+v", summaries)
+	}
+	c.expect(201, "200 201")
+
+	check(c.t, c.up("503")) // overload looks the same
+	c.expectOutput("isn't rolled back")
+}
+
+func (c *checkedShop) testBrokenEditGoesBack() {
+	a := c.Status("web.shop").App
+	a.Env = map[string]string{"V": "500"}
+	must(c.UpdateApp(c.t.Context(), a, app.RolloutOptions{}, false))(c.t)
+	c.expect(200, "200")
+}
+
+func (c *checkedShop) testRemovalEndsAlerts() {
+	ctx := c.t.Context()
+	var deploying sync.WaitGroup
+	deploying.Go(func() { _ = c.up("201") })
+	time.Sleep(2 * time.Second)
+	c.Brain.PowerOff()
+	c.Brain.Start()
+	deploying.Wait()
+
+	isAboutDeploy := func(a app.Alert) bool { return a.Rule == app.AlertDeploy }
+	hasAlert := func() bool { return slices.ContainsFunc(must(c.Alerts(ctx))(c.t), isAboutDeploy) }
+	c.Wait("the interrupted release has an alert", hasAlert)
+	for name, purpose := range map[string]app.ForkPurpose{"shop-mine": app.ForkManual, "shop-trial": app.ForkRehearsal} {
+		must(c.CreateFork(ctx, "shop", app.ForkRequest{Name: name, Purpose: purpose}))(c.t)
+		must(c.AwaitFork(ctx, name, ignoreStep))(c.t)
+	}
+
+	check(c.t, c.RemoveProject(ctx, "shop", api.ProjectRemoval{}))
+	time.Sleep(time.Minute)
+	if _, err := c.Fork(ctx, "shop-trial"); !errors.Is(err, app.ErrNotFound) || hasAlert() {
+		c.t.Errorf("the rehearsal (%v) or the alert is left", err)
+	}
+	must(c.Fork(ctx, "shop-mine"))(c.t)
+}

@@ -1,0 +1,44 @@
+// The data that restores, upgrades and the like have replaced, with the commands that bring it back or delete it.
+import { html } from './lib.js';
+import { projectOf } from './store.js';
+import { Copyable, Failure, Table } from './ui.js';
+import { bytes, moment, shell } from './format.js';
+import { usePolled } from './watched.js';
+
+const POLL_MS = 30000; // the brain asks each database
+
+const Advice = ({ remedy, label }) =>
+  remedy.command
+    ? html`<${Copyable} text=${['ltc', ...remedy.command.map(shell)].join(' ')} label=${label} />`
+    : html`<div>${remedy.effect}</div>`;
+
+const Row = ({ k }) =>
+  html`<tr>
+    <td class="wrap">
+      <b>${k.name}</b>
+      <div class="muted small">Left by the ${k.origin} of ${k.from}${k.at && `, ${moment(k.at)}`}</div>
+      <details class="small">
+        <summary>Get it back, or delete it</summary>
+        <div class="stack">
+          <span>The way back:</span>
+          <${Advice} remedy=${k.way_back} label=${'the way back to ' + k.name} />
+          <span>This ${k.delete.effect}:</span>
+          <${Advice} remedy=${k.delete} label=${'the command that deletes ' + k.name} />
+        </div>
+      </details>
+    </td>
+    <td>${k.bytes ? bytes(k.bytes) : '–'}</td>
+  </tr>`;
+
+// KeptData lists the kept data of a project, or of all projects, if there is any.
+export function KeptData({ project }) {
+  const [{ value: all, error }] = usePolled('/kept-data', POLL_MS);
+  const shown = all?.filter((k) => !project || projectOf(k.owner) === project) ?? [];
+  if (!shown.length) return html`<${Failure} error=${error} />`;
+
+  return html`<h2>Kept data</h2>
+    <p class="muted">No app uses this data any more. It stays until you delete it.</p>
+    <${Table} label="Kept data" columns=${['Data', 'Size']}>
+      ${shown.map((k) => html`<${Row} key=${k.from + k.name} k=${k} />`)}
+    <//>`;
+}
