@@ -345,6 +345,7 @@ var (
 		Scope:    ByName,
 		Produces: JSONLines,
 		Summary:  "Return a managed service to the version and the data from before its upgrade",
+		Params:   []Param{param[string](InQuery, "volume", "The kept volume to return to, such as data-2. The default is the last one.")},
 		Returns:  "A stream of progress reports. The last line is the result, or an `ErrorBody`.",
 	})
 	ImportDatabase = declare[None, DatabaseImportResult]("secrets.importDatabase", "POST /apps/:name/import", Operation{

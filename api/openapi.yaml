@@ -3732,6 +3732,10 @@ paths:
           required: true
           description: '`NAME.PROJECT`, or `NAME` in the project `default`.'
           schema: {type: string}
+        - name: volume
+          in: query
+          description: The kept volume to return to, such as data-2. The default is the last one.
+          schema: {type: string}
       responses:
         "200":
           description: A stream of progress reports. The last line is the result, or an `ErrorBody`.
@@ -9038,8 +9042,11 @@ components:
         variant:
           description: as in DatabaseVersion.
           type: string
+        command:
+          description: '`App.command`, separated by NUL; empty: the template''s.'
+          type: string
         args:
-          description: '`App.args`, one on each line.'
+          description: '`App.args`, in the same way.'
           type: string
         memory_mb:
           description: 'the limit in MiB; 0: none.'

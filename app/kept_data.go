@@ -89,11 +89,14 @@ func keptVolume(v VolumeStatus, db *Database) KeptData {
 		k.From = v.App
 		k.WayBack = NewRemedy("returns to it", "service", "rollback", v.App)
 		if len(db.Kept) > 0 && db.Kept[0].Volume != v.Name {
-			k.WayBack = Remedy{Effect: fmt.Sprintf("'ltc service rollback %s' returns to it once %s is deleted", v.App, db.Kept[0].Key(v.App))}
+			k.WayBack = NewRemedy("returns to it", "service", "rollback", v.App, "--to", v.Name)
 		}
+	case v.IsAnonymous():
+		k.Origin = KeptByRemoval
+		k.WayBack = NewRemedy("makes a backup, which can be restored as any volume", "volume", "backup", name)
 	default:
 		k.Origin = KeptByRemoval
-		k.WayBack = NewRemedy("saves its files", "volume", "export", name, v.Name+".tar")
+		k.WayBack.Effect = "create or deploy its app or its database again"
 	}
 	return k
 }

@@ -83,6 +83,22 @@ func TestBackupsOfADatabaseSpanItsVersions(t *testing.T) {
 	}
 }
 
+func TestOldBackupsOfKeptDataAreLeftOut(t *testing.T) {
+	volumes := []app.VolumeStatus{volumeOf("db", "data", app.VolumeRoleKept), volumeOf("db", "data-2", app.VolumeRoleCurrent)}
+	at := func(hour int) time.Time { return time.Date(2027, 1, 1, hour, 0, 0, 0, time.UTC) }
+	backups := app.BackupsOfUsedData(volumes, []app.VolumeBackup{
+		{Volume: volumes[0].VolumeKey, At: at(3)}, {Volume: volumes[0].VolumeKey, At: at(2)}, {Volume: volumes[0].VolumeKey, At: at(1)},
+		{Volume: volumes[1].VolumeKey, At: at(2)},
+	})
+
+	for hour, want := range map[int]string{1: "data", 2: "data-2", 3: "data-2"} {
+		_, chosen, err := app.ChooseBackups(volumes[1:], backups, at(hour))
+		if err != nil || len(chosen) != 1 || chosen[0].Volume.Name != want {
+			t.Errorf("at %d: got %v, error %v", hour, chosen, err)
+		}
+	}
+}
+
 func TestKeptDataHasItsWayBack(t *testing.T) {
 	current := volumeOf("db", "data-3", app.VolumeRoleCurrent)
 	current.Image = &app.VolumeImage{Snapshots: []app.Snapshot{{Name: "a", Kind: app.SnapshotManual}, {Name: "b", Kind: app.SnapshotReplaced}}}
@@ -106,8 +122,8 @@ func TestKeptDataHasItsWayBack(t *testing.T) {
 		got = append(got, fmt.Sprint(k.Origin, k.WayBack.Command[:min(2, len(k.WayBack.Command))]))
 	}
 
-	want := "failover[volume rollback] rollback[volume rollback] restore[volume restore] removal[volume export] " +
-		"upgrade[] upgrade[service rollback] import[service dump]"
+	want := "failover[volume rollback] rollback[volume rollback] restore[volume restore] removal[] " +
+		"upgrade[service rollback] upgrade[service rollback] import[service dump]"
 	if strings.Join(got, " ") != want || all[len(all)-1].At.Hour() != 2 {
 		t.Errorf("got %v", got)
 	}

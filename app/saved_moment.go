@@ -32,6 +32,34 @@ func ChooseBackups(volumes []VolumeStatus, candidates []VolumeBackup, until time
 	return p, slices.DeleteFunc(usable, func(b VolumeBackup) bool { return SnapshotName(b.At) != p.Name }), err
 }
 
+// BackupsOfUsedData returns backups without those that were made of data that was already kept, as version 0.3.0 did for the earlier
+// versions of a database. The other backups of such a version are marked as those of a database. It doesn't modify backups.
+func BackupsOfUsedData(volumes []VolumeStatus, backups []VolumeBackup) (used []VolumeBackup) {
+	kept := map[VolumeKey]VolumeStatus{}
+	for _, v := range volumes {
+		if !v.IsCurrent() && v.State != VolumeSpare {
+			kept[v.VolumeKey] = v
+		}
+	}
+
+	for _, b := range backups {
+		v, isKept := kept[b.Volume]
+		isSuccessor := func(other VolumeBackup) bool {
+			_, isAlsoKept := kept[other.Volume]
+			return other.Volume.App == b.Volume.App && !isAlsoKept && !other.At.After(b.At)
+		}
+
+		switch {
+		case !isKept || b.Database.Template != "":
+			used = append(used, b)
+		case v.Replaced == nil && !slices.ContainsFunc(backups, isSuccessor):
+			b.Database.Template = "unknown"
+			used = append(used, b)
+		}
+	}
+	return used
+}
+
 // standsFor returns the volume whose past b is. Each version of a database has its own volume, but all are the past of the current one.
 func (b VolumeBackup) standsFor(volumes []VolumeStatus) VolumeKey {
 	var ofApp []VolumeKey

@@ -34,8 +34,9 @@ type DatabaseBackup struct {
 	Major    string `json:"major,omitempty"`   // as in DatabaseVersion
 	Variant  string `json:"variant,omitempty"` // as in DatabaseVersion
 
-	Args     string `json:"args,omitempty" secret:"value"` // Spec.Args, one on each line
-	MemoryMB int    `json:"memory_mb,omitempty"`           // the limit in MiB; 0: none
+	Command  string `json:"command,omitempty" secret:"value"` // Spec.Command, separated by NUL; empty: the template's
+	Args     string `json:"args,omitempty" secret:"value"`    // Spec.Args, in the same way
+	MemoryMB int    `json:"memory_mb,omitempty"`              // the limit in MiB; 0: none
 }
 
 // Key returns the volume of v in the service with a unique name.

@@ -63,6 +63,11 @@ func (c *Client) RollBackDatabase(ctx context.Context, name string, step func(st
 	return changeVersion(ctx, c, api.RollBackService.At(name), nil, step)
 }
 
+// RollBackDatabaseTo is RollBackDatabase for any of its kept volumes, given as an app.DatabaseVersion.Volume.
+func (c *Client) RollBackDatabaseTo(ctx context.Context, name, volume string, step func(string)) (app.Database, error) {
+	return changeVersion(ctx, c, api.RollBackService.At(name).With("volume", volume), nil, step)
+}
+
 // ChangeDatabasePassword gives a managed database a new password, and returns when its apps run with that.
 func (c *Client) ChangeDatabasePassword(ctx context.Context, name string, step func(string)) (app.Database, error) {
 	return changeVersion(ctx, c, api.ChangeServicePassword.At(name), nil, step)

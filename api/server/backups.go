@@ -137,6 +137,14 @@ func (s *server) restoreVolume(c *gin.Context, r api.VolumeRestoreRequest) (w wo
 	return w, nil
 }
 
+// useAndCheck makes sure that the volumes which a restore has filled are in use, and that their apps work.
+func (s *server) useAndCheck(ctx context.Context, keys []app.VolumeKey) error {
+	if err := s.cfg.Databases.UseVolumes(ctx, keys); err != nil {
+		return err
+	}
+	return s.cfg.CheckRestored(ctx, keys)
+}
+
 // restoreAndCheck carries out a valid request. Lost volumes come back one at a time, so their apps can't be checked yet.
 func (s *server) restoreAndCheck(
 	ctx context.Context, all []app.VolumeBackup, r api.VolumeRestoreRequest, check AppCheck, progress func(app.VolumeProgress),
@@ -163,7 +171,7 @@ func (s *server) restoreAndCheck(
 	if as, err := app.ParseVolumeKey(r.Volume); err == nil {
 		keys = []app.VolumeKey{as}
 	}
-	return result, s.cfg.CheckRestored(ctx, keys)
+	return result, s.useAndCheck(ctx, keys)
 }
 
 func (s *server) undoRestore(c *gin.Context, r api.VolumeUndoRequest) (w work[app.VolumeProgress], err error) {
@@ -181,7 +189,7 @@ func (s *server) undoRestore(c *gin.Context, r api.VolumeUndoRequest) (w work[ap
 				keys = append(keys, v.VolumeKey)
 			}
 		}
-		return result, s.cfg.CheckRestored(ctx, keys)
+		return result, s.useAndCheck(ctx, keys)
 	})
 	return w, nil
 }

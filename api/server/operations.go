@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -160,6 +161,7 @@ func onVolumeKeys(kind app.OperationKind, keys ...app.VolumeKey) operations.Spec
 		names = append(names, key.String())
 	}
 
+	names = slices.Compact(slices.Sorted(slices.Values(names)))
 	switch {
 	case len(names) == 1:
 		spec.Subject = "volume " + names[0]

@@ -40,8 +40,11 @@ type Databases interface {
 	// Upgrade copies the data to a new volume with another image. If it fails or ctx ends, the old version runs again.
 	Upgrade(ctx context.Context, name, image string, check AppCheck, step func(string)) error
 
-	// RollBack returns to the image and the volume that were last replaced, and keeps the current ones.
-	RollBack(ctx context.Context, name string, step func(string)) error
+	// RollBack returns to a kept volume and its image, and keeps the current ones. An empty volume is the one that was last replaced.
+	RollBack(ctx context.Context, name, volume string, step func(string)) error
+
+	// UseVolumes calls RollBack for each of the volumes that is a kept one of a database, and the only one of that database among them.
+	UseVolumes(ctx context.Context, keys []app.VolumeKey) error
 
 	// ChangePassword gives a database a new password, and returns when its apps run with that.
 	ChangePassword(ctx context.Context, name string, step func(string)) error
@@ -93,7 +96,9 @@ func (s *server) upgradeDatabase(c *gin.Context, r api.DatabaseUpgrade) (w work[
 
 func (s *server) rollBackDatabase(c *gin.Context, _ api.None) (w work[api.DatabaseProgress], err error) {
 	w.Spec = OnDatabase(c.Param("name"))
-	w.run = s.versionJob(c, s.cfg.Databases.RollBack)
+	w.run = s.versionJob(c, func(ctx context.Context, name string, step func(string)) error {
+		return s.cfg.Databases.RollBack(ctx, name, c.Query("volume"), step)
+	})
 	return w, nil
 }
 

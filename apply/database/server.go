@@ -142,9 +142,13 @@ func (s *Server) KeptSizes(ctx context.Context) (map[string]int64, error) {
 	return sizes, nil
 }
 
-// CheckLogin returns an error unless the server accepts a login over the network. See HasFailed.
-func (s *Server) CheckLogin(ctx context.Context, user, password string) error {
+// EnsureLogin returns an error unless the server accepts a login from the network. If it doesn't at first, and user is the template's,
+// that user is given the password. See HasFailed.
+func (s *Server) EnsureLogin(ctx context.Context, user, password string) error {
 	r := s.request("check_login")
+	if user == s.Template.User {
+		r = s.request("ensure_login")
+	}
 	r.Env = append(r.Env, "LATTICE_USER="+user, "LATTICE_PASSWORD="+password)
 	return s.run(ctx, r, nil, io.Discard)
 }

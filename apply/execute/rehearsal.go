@@ -293,7 +293,7 @@ func (e *Executor) verifyPages(ctx context.Context, pages []probe.Page) (failure
 	for _, result := range e.prober().Verify(ctx, pages, probe.Rules{Silence: rehearsalSilence}) {
 		switch result.Verdict {
 		case probe.Works:
-			e.Progress.Info("Checked: %s answers GET %s with the status %d.", result.App, result.Path, result.Code)
+			e.Progress.Info("Checked: %s.", result.Answer(result.Code))
 		case probe.Unknown:
 			e.Progress.Warn("%s wasn't checked, because it gives no answer", result.Page)
 		}

@@ -1,5 +1,5 @@
 // Package probe finds out whether a new version answers with errors where the old one didn't. It makes its own requests, straight to
-// an instance, so what visitors send or get never counts.
+// an instance. What visitors get never counts, and neither do errors that their load may have caused.
 package probe
 
 import (
@@ -23,9 +23,10 @@ import (
 
 const (
 	maxPages        = 20
+	busyRequests    = 4 // open at once, which can use up a pool of connections. A broken version fails too fast to have that many.
 	maxHeaderBytes  = 64 << 10
-	baselineTimeout = 2 * time.Second // a slower page isn't checked
-	answerTimeout   = 5 * time.Second
+	baselineTimeout = 2 * time.Second  // a slower page isn't checked
+	answerTimeout   = 35 * time.Second // an error often comes after a timeout of 30 seconds
 	interval        = 500 * time.Millisecond
 
 	errorPatience   = 10 * time.Second
@@ -35,10 +36,16 @@ const (
 // A Page is the start of one of an app's routes.
 type Page struct {
 	App  string `json:"app"`
+	Host string `json:"host"` // as in app.Route
 	Path string `json:"path"` // begins with a slash
 }
 
-func (p Page) String() string { return p.Path + " of " + p.App }
+func (p Page) String() string { return fmt.Sprintf("GET %s on %s", p.Path, p.Host) }
+
+// Answer returns a clause that says with which status p has answered.
+func (p Page) Answer(code int) string {
+	return fmt.Sprintf("%s answers %s with the status %d", p.App, p, code)
+}
 
 // A Prober makes the requests. Both fields are required, and are called concurrently.
 type Prober struct {
@@ -78,19 +85,31 @@ func pagesOf(s app.Status) (pages []Page) {
 		return nil
 	}
 
+	seen := map[app.Route]bool{} // other hosts for the same port and path get the same answer
 	for _, r := range routesOf(s) {
-		if page := (Page{App: s.App.Name, Path: pathOf(r)}); !slices.Contains(pages, page) {
-			pages = append(pages, page)
+		if target := (app.Route{Port: portOf(s, r), Path: pathOf(r)}); !seen[target] {
+			seen[target] = true
+			pages = append(pages, Page{App: s.App.Name, Host: r.Host, Path: target.Path})
 		}
 	}
 	return pages
 }
 
+// routesOf leaves out the default routes of other ports than the primary one, which may speak any protocol.
 func routesOf(s app.Status) []app.Route {
 	if s.App.HasDefaultRoutes() {
-		return s.DefaultRoutes()
+		all := s.DefaultRoutes()
+		return all[:min(len(all), 1)]
 	}
 	return s.App.Routes
+}
+
+// portOf returns the container's port for a route, or 0 if that isn't known yet.
+func portOf(s app.Status, r app.Route) int {
+	if known := s.KnownPorts(); r.Port == 0 && len(known) > 0 {
+		return known[0]
+	}
+	return r.Port
 }
 
 func pathOf(r app.Route) string { return "/" + strings.TrimPrefix(r.Path, "/") }
@@ -102,7 +121,7 @@ type Verdict int
 const (
 	Unknown    Verdict = iota // it gives no answer, or something that it needs is down
 	Works                     // it has answered without an error
-	Overloaded                // it says that it's unavailable, which its visitors can cause
+	Overloaded                // its errors may be due to its visitors
 	Broken                    // all answers were errors, for longer than a start takes
 )
 
@@ -118,14 +137,16 @@ func (r Result) Err() error {
 	if r.Verdict != Broken {
 		return nil
 	}
-	return fmt.Errorf("%s answers GET %s with the status %d, which its former version didn't", r.App, r.Path, r.Code)
+	return fmt.Errorf("%s, which its former version didn't", r.Answer(r.Code))
 }
 
 // Rules say how patient Verify is. The zero value asks a page once unless it answers with an error.
 type Rules struct {
-	Silence     time.Duration         // how long to wait for a first answer
-	HasVisitors bool                  // 503 and 504 then don't count as errors
-	IsExcused   func(app string) bool // whether an error may be due to something else; may be nil
+	Silence   time.Duration         // how long to wait for a first answer
+	IsExcused func(app string) bool // whether an error may be due to something else; may be nil
+
+	// OpenRequests returns how many requests of visitors an app is working on. It's nil if there are no visitors.
+	OpenRequests func(app string) int
 }
 
 // An attempt is a request for a page.
@@ -135,6 +156,7 @@ type attempt struct {
 	failedFor time.Duration // since the first error
 	hasFailed bool          // this attempt or an earlier one has got an error
 	isExcused bool
+	wasBusy   bool // at one of the errors
 }
 
 // judge returns the verdict after an attempt, unless it takes another one.
@@ -149,7 +171,7 @@ func (r Rules) judge(a attempt) (v Verdict, isFinal bool) {
 		return Works, true
 	case a.isExcused:
 		return Unknown, true
-	case isUnavailable && r.HasVisitors:
+	case a.wasBusy, isUnavailable && r.OpenRequests != nil:
 		return Overloaded, a.failedFor >= errorPatience
 	case isUnavailable, a.code == http.StatusBadGateway:
 		return Broken, a.failedFor >= gatewayPatience
@@ -171,10 +193,13 @@ func (p Prober) Verify(ctx context.Context, pages []Page, rules Rules) []Result 
 func (p Prober) verify(ctx context.Context, page Page, rules Rules) Result {
 	began := time.Now()
 	var firstError time.Time
+	wasBusy := false
 	for n := 0; ; n++ {
 		a := attempt{code: p.ask(ctx, page, n, answerTimeout), elapsed: time.Since(began)}
 		if a.code >= http.StatusInternalServerError {
 			a.isExcused = rules.IsExcused != nil && rules.IsExcused(page.App)
+			wasBusy = wasBusy || (rules.OpenRequests != nil && rules.OpenRequests(page.App) >= busyRequests)
+			a.wasBusy = wasBusy
 			if firstError.IsZero() {
 				firstError = time.Now()
 			}
@@ -228,14 +253,12 @@ func (p Prober) ask(ctx context.Context, page Page, n int, timeout time.Duration
 // requestFor returns a request like those that the router sends for a page, and its port. That is 0 if the app has no such route.
 func requestFor(s app.Status, page Page) (port int, request []byte) {
 	routes := routesOf(s)
-	i := slices.IndexFunc(routes, func(r app.Route) bool { return pathOf(r) == page.Path })
+	i := slices.IndexFunc(routes, func(r app.Route) bool { return r.Host == page.Host && pathOf(r) == page.Path })
+	if i < 0 { // the release may have renamed it
+		i = slices.IndexFunc(routes, func(r app.Route) bool { return pathOf(r) == page.Path })
+	}
 	if i < 0 {
 		return 0, nil
-	}
-
-	port = routes[i].Port
-	if known := s.KnownPorts(); port == 0 && len(known) > 0 {
-		port = known[0]
 	}
 
 	host := routes[i].Host
@@ -251,7 +274,7 @@ func requestFor(s app.Status, page Page) (port int, request []byte) {
 	if r.Write(&written) != nil {
 		return 0, nil
 	}
-	return port, written.Bytes()
+	return portOf(s, routes[i]), written.Bytes()
 }
 
 // statusIn returns the status of the final HTTP response in a stream, or 0.

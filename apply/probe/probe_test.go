@@ -10,7 +10,7 @@ import (
 
 func TestJudge(t *testing.T) {
 	failing := func(code int, d time.Duration) attempt { return attempt{code: code, failedFor: d, hasFailed: true} }
-	production := Rules{HasVisitors: true}
+	production := Rules{OpenRequests: func(string) int { return 0 }}
 	for name, c := range map[string]struct {
 		rules   Rules
 		attempt attempt
@@ -24,6 +24,7 @@ func TestJudge(t *testing.T) {
 		"proxy at a start":     {production, failing(502, time.Minute), Broken, false},
 		"proxy for good":       {production, failing(502, gatewayPatience), Broken, true},
 		"overload":             {production, failing(503, time.Hour), Overloaded, true},
+		"full pool":            {production, attempt{code: 500, failedFor: time.Hour, hasFailed: true, wasBusy: true}, Overloaded, true},
 		"503 in a rehearsal":   {Rules{}, failing(503, gatewayPatience), Broken, true},
 		"database is down":     {production, attempt{code: 500, failedFor: time.Hour, hasFailed: true, isExcused: true}, Unknown, true},
 		"silence":              {production, attempt{}, Unknown, true},
@@ -40,10 +41,10 @@ func TestRequestIsLikeTheRouters(t *testing.T) {
 	s := app.Status{URLs: []string{"http://shop.example.test:8080/api"}}
 	s.App.Name = "web"
 	s.App.Ports = []int{3000}
-	s.App.Routes = []app.Route{{Host: "shop", Path: "/api"}, {Host: "*.example.com", Port: 81}, {Host: "other", Path: "/api"}}
+	s.App.Routes = []app.Route{{Host: "shop", Path: "/api"}, {Host: "*.example.com", Port: 81}, {Host: "other", Path: "/api"}, {Host: "admin"}}
 
 	pages := pagesOf(s)
-	if len(pages) != 2 {
+	if len(pages) != 3 {
 		t.Fatalf("got %v", pages)
 	}
 	for i, want := range []struct {

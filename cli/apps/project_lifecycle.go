@@ -33,7 +33,7 @@ func onProject(st *cmdutil.Streams, cmd *cobra.Command, do projectAction) *cobra
 		if err != nil {
 			return err
 		}
-		if p.IsEmpty() {
+		if p.IsEmpty() && !(cmd.Name() == "remove" && hasFailedRelease(ctx, c, p.Name)) {
 			return &cmdutil.Failure{
 				Code: cmdutil.ExitCommand,
 				Err:  fmt.Errorf("the project %s has no apps, tasks, schedules or volumes", p.Name),
@@ -57,6 +57,13 @@ func newProjectShow(st *cmdutil.Streams) *cobra.Command {
 	return onProject(st, cmd, func(_ context.Context, _ *apply.Env, p inspect.ProjectContents) error {
 		return cmdutil.PrintList(st, *out, hideAllEnv(p.Apps), func(s app.Status) string { return s.App.Name }, listTable, "No apps.")
 	})
+}
+
+// hasFailedRelease reports whether a project's newest release has failed, and the project hasn't been removed since.
+func hasFailedRelease(ctx context.Context, c *client.Client, project string) bool {
+	all, _ := c.Releases(ctx) // otherwise the project counts as empty
+	i := slices.IndexFunc(all, func(d app.Release) bool { return d.Project == project })
+	return i >= 0 && all[i].Ended() && all[i].State != app.ReleaseSucceeded && !all[i].ProjectRemoved
 }
 
 func newProjectStop(st *cmdutil.Streams) *cobra.Command {
@@ -122,6 +129,9 @@ with its data. The command says how to delete them.`,
 
 		forks = slices.DeleteFunc(forks, func(f app.ForkStatus) bool { return f.Parent != p.Name || f.State == app.ForkRemoving })
 		what := describeRemoval(p, forks, *volumes)
+		if what == "" && p.IsEmpty() {
+			what = "what its failed release has left"
+		}
 		if what == "" {
 			return &cmdutil.Failure{
 				Code: cmdutil.ExitCommand,
@@ -171,7 +181,7 @@ func noteLeftovers(ctx context.Context, st *cmdutil.Streams, c *client.Client, p
 
 	variables, _ := c.Variables(ctx)
 	variables = slices.DeleteFunc(variables, func(v app.Variable) bool { return v.Project != project })
-	note(len(variables), "variable", "env purge --project "+project+"' deletes its variables and its history.")
+	note(len(variables), "variable", "env purge "+project+"' deletes its variables and its history.")
 	secrets, _ := c.Secrets(ctx)
 	secrets = slices.DeleteFunc(secrets, func(s app.Secret) bool { return isForeign(s.Name) })
 	note(len(secrets), "secret", "secret list --project "+project+"' lists what 'secret remove' can delete.")

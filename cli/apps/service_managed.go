@@ -246,14 +246,21 @@ stays in the newer volume, and a second rollback returns to that. The command as
 		Args:    cmdutil.RangeArgs(1, 1, "SERVICE"),
 	}
 	yes := cmd.Flags().BoolP("force", "f", false, "don't ask for confirmation")
+	to := cmd.Flags().String("to", "", "return to the kept `VOLUME`, such as data-2 (default: the one that was last replaced)")
 
 	return versionCommand(st, cmd, func(ctx context.Context, c *client.Client, args []string, step func(string)) (app.Database, error) {
-		if s, _ := findService(ctx, c, args[0]); !*yes && s.Server != nil && len(s.Server.Kept) > 0 { // otherwise the brain refuses it
-			effect := fmt.Sprintf("return %s to the data of %s, and set aside all that was written since it changed its version",
-				s.Name, s.Server.Kept[0].Image)
+		s, _ := findService(ctx, c, args[0]) // the brain says why there is nothing to return to
+		kept := cmp.Or(s.Server, &app.Database{}).Kept
+		i := slices.IndexFunc(kept, func(v app.DatabaseVersion) bool { return *to == "" || v.Volume == *to })
+		if i >= 0 && !*yes {
+			effect := fmt.Sprintf("return %s to the data in %s, and set aside all that was written since", s.Name, kept[i].Key(s.Name))
 			if err := st.ConfirmEffect(effect, "confirm it with --yes"); err != nil {
 				return app.Database{}, err
 			}
+		}
+
+		if *to != "" {
+			return c.RollBackDatabaseTo(ctx, args[0], *to, step)
 		}
 		return c.RollBackDatabase(ctx, args[0], step)
 	})

@@ -15,6 +15,7 @@ import (
 	"lattice/app/appdiff"
 	"lattice/app/appform"
 	"lattice/app/human"
+	"lattice/apply"
 	"lattice/apply/await"
 	"lattice/apply/images"
 	"lattice/apply/inspect"
@@ -357,7 +358,7 @@ func awaitRollout(ctx context.Context, st *cmdutil.Streams, b *client.Client, a 
 		return err
 	}
 
-	if err := awaitEdit(ctx, b, a.Name); err != nil {
+	if err := awaitEdit(ctx, st, b, a.Name); err != nil {
 		return err
 	}
 
@@ -372,8 +373,11 @@ func awaitRollout(ctx context.Context, st *cmdutil.Streams, b *client.Client, a 
 }
 
 // awaitEdit waits for the release of an app's change, which only succeeds once the brain has checked the app's pages.
-func awaitEdit(ctx context.Context, b *client.Client, name string) error {
-	all, _ := b.Releases(ctx) // the rollout itself has succeeded
+func awaitEdit(ctx context.Context, st *cmdutil.Streams, b *client.Client, name string) error {
+	all, err := b.Releases(ctx)
+	if err != nil {
+		return fmt.Errorf("%s runs its new version, but the result of checking that is unknown: %w", name, err)
+	}
 	i := slices.IndexFunc(all, func(d app.Release) bool {
 		return d.Trigger == app.TriggerEdit && !d.Ended() && slices.Contains(d.Apps, name)
 	})
@@ -381,11 +385,20 @@ func awaitEdit(ctx context.Context, b *client.Client, name string) error {
 		return nil
 	}
 
-	d, err := b.FollowRelease(ctx, all[i].ID, func(string) {})
-	if err == nil && d.State == app.ReleaseFailed {
+	var output strings.Builder
+	d, err := b.FollowRelease(ctx, all[i].ID, func(text string) { output.WriteString(text) })
+	if _, checks, _ := strings.Cut(output.String(), "\n"); err == nil { // the first line only names the revision
+		apply.Relay(cmdutil.Progress{Streams: st}, checks)
+	}
+
+	switch {
+	case err != nil:
+		return fmt.Errorf("%s runs its new version, which is still being checked: %w\n'%s release show %s' says whether it stays",
+			name, err, st.Program, all[i].ID)
+	case d.State == app.ReleaseFailed, d.State == app.ReleaseCancelled:
 		return cmdutil.Fail(cmdutil.ExitFailed, fmt.Errorf("%s is back at its former version: %s", name, d.Error))
 	}
-	return ctx.Err()
+	return nil
 }
 
 // strategyText describes how the rollout of a replaces instances.

@@ -103,14 +103,7 @@ func stillDeleted(volumes []app.VolumeStatus, candidates, chosen []app.VolumeBac
 func restoreSubjects(
 	st *cmdutil.Streams, names []string, all []app.VolumeStatus, backups []app.VolumeBackup,
 ) (volumes []app.VolumeStatus, theirs []app.VolumeBackup, err error) {
-	kept := map[app.VolumeKey]bool{}
-	for _, v := range all {
-		kept[v.VolumeKey] = kept[v.VolumeKey] || (!v.IsCurrent() && v.State != app.VolumeSpare)
-	}
-	backups = slices.DeleteFunc(slices.Clone(backups), func(b app.VolumeBackup) bool { // these would go to data that nothing uses
-		return kept[b.Volume] && b.Database.Template == ""
-	})
-
+	backups = app.BackupsOfUsedData(all, backups)
 	all = slices.DeleteFunc(slices.Clone(all), func(v app.VolumeStatus) bool { return !v.IsCurrent() || v.Removing })
 	if len(names) == 0 {
 		volumes = slices.DeleteFunc(all, func(v app.VolumeStatus) bool { return app.ProjectOf(v.Owner()) != st.Project })

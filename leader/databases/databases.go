@@ -94,7 +94,7 @@ func (m *Manager) Create(ctx context.Context, name string, r api.DatabaseRequest
 // A request describes a new database.
 type request struct {
 	api.DatabaseRequest
-	args []string // nil: the template's
+	command, args []string // both nil: the template's
 }
 
 // create is Create for a locked name.
@@ -186,7 +186,10 @@ func (m *Manager) createApp(
 		return err
 	}
 
-	if r.args != nil {
+	if r.command != nil {
+		a.Command = r.command
+	}
+	if r.command != nil || r.args != nil {
 		a.Args = r.args
 	}
 	a.MemoryMB = r.MemoryMB

@@ -3,9 +3,11 @@ package databases
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/url"
+	"slices"
 	"strings"
 
 	"lattice/app"
@@ -65,10 +67,15 @@ func (m *Manager) rotate(ctx context.Context, r rotation, step func(string)) err
 	}
 
 	step("Restarting " + r.Name + " with the new password")
-	if err := m.runWithPassword(ctx, s, r.Password); err != nil {
+	err = m.runWithPassword(ctx, s, r.Password)
+	if database.HasFailed(err) { // as with a command of the user's that has its own password
+		return errors.Join(app.Conflict("%s keeps its password, because it doesn't take a new one from its variables: %v", r.Name, err),
+			operations.Unsettled(m.runWithPassword(ctx, s, s.Variables[database.PasswordVariable])))
+	}
+	if err != nil {
 		return operations.Unsettled(fmt.Errorf("%s doesn't accept the new password yet: %w", r.Name, err))
 	}
-	clients, err := m.setCredentials(ctx, s, r.Password, false)
+	clients, err := m.passOn(ctx, s, r.Password)
 	if err != nil {
 		return operations.Unsettled(fmt.Errorf("%s has a new password, but its apps don't yet: %w", r.Name, err))
 	}
@@ -83,6 +90,32 @@ func (m *Manager) rotate(ctx context.Context, r rotation, step func(string)) err
 		return app.Conflict("%s has a new password, but %v: deploy that app again", r.Name, err)
 	}
 	return nil
+}
+
+// passOn gives the apps of a service a password, and returns those that restart for it. A job that has ended doesn't run again.
+func (m *Manager) passOn(ctx context.Context, s service, password string) (restarting []string, err error) {
+	clients, err := m.setCredentials(ctx, s, password, true)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, name := range clients {
+		now, _ := m.cfg.Scheduler.Status(name) // it may have just been removed
+		hasEnded := len(now.Instances) > 0 && !slices.ContainsFunc(now.Instances, func(in app.Instance) bool { return in.State != app.Completed })
+		switch {
+		case now.App.Stopped:
+		case hasEnded && now.App.Compose:
+			_, err = m.cfg.Scheduler.Order(ctx, name, app.Order{Action: app.OrderStop})
+		default:
+			restarting = append(restarting, name)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+
+	_, err = m.setCredentials(ctx, s, password, false)
+	return restarting, err
 }
 
 func hasRolledOut(name string, now app.Status) (isDone bool, err error) {
@@ -113,7 +146,7 @@ func (m *Manager) runWithPassword(ctx context.Context, s service, password strin
 	if err != nil {
 		return err
 	}
-	if err := db.CheckLogin(ctx, s.template.User, password); err != nil {
+	if err := db.EnsureLogin(ctx, s.template.User, password); err != nil {
 		return err
 	}
 
@@ -125,8 +158,11 @@ func (m *Manager) runWithPassword(ctx context.Context, s service, password strin
 }
 
 // withStartupOf returns a with the parts of another app that give a server its password. Those of version 0.3.0 didn't do that.
+// A command that its user has set stays.
 func withStartupOf(a, other app.App) app.App {
-	a.Command = other.Command
+	if len(a.Command) == 0 {
+		a.Command = other.Command
+	}
 	a.Readiness = other.Readiness
 	return a
 }
@@ -180,8 +216,8 @@ func (m *Manager) setCredentials(ctx context.Context, s service, password string
 	return change.Apps, err
 }
 
-// CheckLogin returns an error unless a managed database that is ready accepts the login in its URL. A server of version 0.3.0 keeps
-// the password of restored data, so CheckLogin restarts such a server with the right one.
+// CheckLogin returns an error unless a managed database that is ready accepts the login in its URL. A server of version 0.3.0, or
+// with its user's own command, keeps the password of restored data, so CheckLogin first gives it the right one.
 func (m *Manager) CheckLogin(ctx context.Context, name string) error {
 	unlock, err := m.lock(ctx, name)
 	if err != nil {
@@ -208,11 +244,11 @@ func (m *Manager) checkLogin(ctx context.Context, s service) error {
 		return err
 	}
 
-	refusal := m.serverIn(s.status.App, s.template, ready).CheckLogin(ctx, user, password)
+	refusal := m.serverIn(s.status.App, s.template, ready).EnsureLogin(ctx, user, password)
 	if !database.HasFailed(refusal) || user != s.template.User {
 		return refusal
 	}
-	return m.runWithPassword(ctx, s, password)
+	return m.runWithPassword(ctx, s, password) // its administrator's password may differ, too
 }
 
 // loginOf returns the user and the password in the URL of a service.

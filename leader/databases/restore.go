@@ -25,13 +25,20 @@ func (m *Manager) Describe(key app.VolumeKey) app.DatabaseBackup {
 	}
 
 	v := s.Versions[0]
+	command := s.status.App.Command
+	if usual, err := s.template.App(context.Background(), key.App, v.DatabaseVersion, s.Variables); err == nil &&
+		slices.Equal(usual.Command, command) {
+		command = nil
+	}
+
 	return app.DatabaseBackup{
+		Command:  strings.Join(command, "\x00"),
 		Template: s.Template,
 		Image:    v.Image,
 		Digest:   v.Digest,
 		Major:    v.Major,
 		Variant:  v.Variant,
-		Args:     strings.Join(s.status.App.Args, "\n"),
+		Args:     strings.Join(s.status.App.Args, "\x00"),
 		MemoryMB: s.status.App.MemoryMB,
 	}
 }
@@ -200,14 +207,39 @@ func (m *Manager) createFrom(ctx context.Context, b app.VolumeBackup, to version
 	}
 
 	r := request{DatabaseRequest: api.DatabaseRequest{Template: rec.Template, MemoryMB: b.Database.MemoryMB}}
+	if b.Database.Command != "" {
+		r.command = strings.Split(b.Database.Command, "\x00")
+	}
 	if b.Database.Args != "" {
-		r.args = strings.Split(b.Database.Args, "\n")
+		r.args = strings.Split(b.Database.Args, "\x00")
 	}
 	if err := m.create(ctx, name, r, check); err != nil {
 		return app.WithRemedies(app.Conflict("the backup is restored as %s, but the database can't be created: %v", to.Key(name), err),
 			app.NewRemedy("tries again", "service", "create", name, rec.Template))
 	}
 
-	operations.FromContext(ctx).Printf("The database %s was created from its backup, with %s.", name, to.Image)
+	op := operations.FromContext(ctx)
+	op.Printf("The database %s was created from its backup, with %s.", name, to.Image)
+	if db := m.Server(name); db != nil && len(db.Kept) > 0 {
+		op.Printf("The data that it had before its removal is kept, and 'ltc service rollback %s' returns to it.", name)
+	}
+	return nil
+}
+
+// UseVolumes implements server.Databases.
+func (m *Manager) UseVolumes(ctx context.Context, keys []app.VolumeKey) error {
+	op := operations.FromContext(ctx)
+	for _, key := range keys {
+		isOfSameDatabase := func(other app.VolumeKey) bool { return other.App == key.App && other != key }
+		if m.VolumeRole(key) != app.VolumeRoleKept || m.Server(key.App) == nil || slices.ContainsFunc(keys, isOfSameDatabase) {
+			continue
+		}
+
+		if err := m.RollBack(operations.ForUndo(ctx), key.App, key.Name, op.SetStep); err != nil {
+			return err
+		}
+		op.Printf("%s now runs the version that has written this data. Its former data is kept, and 'ltc service rollback %[1]s' returns to it.",
+			key.App)
+	}
 	return nil
 }

@@ -80,7 +80,7 @@ func (m *Manager) Upgrade(ctx context.Context, name, image string, check server.
 }
 
 // RollBack implements server.Databases.
-func (m *Manager) RollBack(ctx context.Context, name string, step func(string)) error {
+func (m *Manager) RollBack(ctx context.Context, name, volume string, step func(string)) error {
 	return m.changeVersion(ctx, name, func(s service) error {
 		if s.Change != nil && s.Change.From == s.Versions[0].Volume { // it's on its way back already
 			return errBusy(name)
@@ -91,6 +91,10 @@ func (m *Manager) RollBack(ctx context.Context, name string, step func(string)) 
 		if len(kept) == 0 {
 			return app.Invalid("%s has no data from before an upgrade: 'ltc service import %[1]s --undo' undoes an import, "+
 				"and 'ltc volume snapshots %[1]s' lists its snapshots", name)
+		}
+		if kept = slices.DeleteFunc(kept, func(v version) bool { return volume != "" && v.Volume != volume }); len(kept) == 0 {
+			return app.WithRemedies(app.Invalid("%s has no kept volume %.100q", name, volume),
+				app.NewRemedy("lists those that it has", "service", "show", name))
 		}
 		if v := volumes[kept[0].Volume]; v.IsLost() {
 			return app.Conflict("volume %s is unavailable on cell %s: try again when it's back", v.VolumeKey, v.Cell)

@@ -17,8 +17,25 @@ type Snapshots interface {
 	RestoreRelease(ctx context.Context, d app.Release, all []app.ReleaseSnapshot, apps []string, goBack func() error) error
 }
 
-// protectData takes the snapshots of a release that has yet to change anything, and notes its pages. A call after a successful one
-// does nothing.
+// prepareChanges notes the pages and protects the data of a release that is about to change its apps.
+func (r *Runner) prepareChanges(ctx context.Context, l *runningRelease, uses []app.DataUse) error {
+	if len(l.record().Apps) > 0 {
+		r.notePages(ctx, l)
+	}
+	if len(l.record().Pages) > 0 {
+		if !l.enter() {
+			return errEnded(l.record().Release)
+		}
+		defer l.changing.Done()
+
+		if err := r.saveLive(l); err != nil {
+			return err
+		}
+	}
+	return r.protectData(ctx, l, uses)
+}
+
+// protectData takes the snapshots of a release that has yet to change anything. A call after a successful one does nothing.
 func (r *Runner) protectData(ctx context.Context, l *runningRelease, uses []app.DataUse) error {
 	rec := l.record()
 	if len(uses) == 0 {
@@ -39,7 +56,6 @@ func (r *Runner) protectData(ctx context.Context, l *runningRelease, uses []app.
 		return err
 	}
 
-	r.notePages(ctx, l)
 	isUnattended := rec.Trigger == app.TriggerUpdate || rec.Trigger == app.TriggerGit
 	taken, end, err := r.cfg.Snapshots.BeginRelease(ctx, rec.Project, uses, isUnattended)
 	if err != nil {
@@ -52,7 +68,7 @@ func (r *Runner) protectData(ctx context.Context, l *runningRelease, uses []app.
 		rec.Snapshot = taken
 		rec.OnChangedData = isRetry
 	})
-	if taken.Name == "" && len(l.record().Pages) == 0 {
+	if taken.Name == "" {
 		return nil
 	}
 	return r.saveLive(l)

@@ -332,6 +332,11 @@ func (t trackedApps) SetStopped(ctx context.Context, name string, stopped bool) 
 }
 
 func (t trackedApps) Order(ctx context.Context, name string, o app.Order) (app.App, error) {
+	if o.Starts() {
+		if err := t.r.beforeStart(ctx, name); err != nil {
+			return app.App{}, err
+		}
+	}
 	return t.r.trackApp(ctx, name, func() (app.App, error) { return t.Apps.Order(ctx, name, o) })
 }
 

@@ -1,7 +1,9 @@
 package deploys
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -26,7 +28,8 @@ func (r *Runner) awaitMigrations(l *runningRelease, hasLostClient bool) {
 			r.awaitExit(l, e.subject)
 		}
 		if r.read("", e.subject).Running {
-			l.printf("warning: %s is still running, and the next deploy may replace it halfway; 'ltc stop %[1]s' stops it", e.Name)
+			l.printf("warning: %s is still running, and only goes back when it has ended. The next deploy may replace it halfway; "+
+				"'ltc stop %[1]s' stops it", e.Name)
 		}
 	}
 }
@@ -70,7 +73,7 @@ func (r *Runner) jobsOf(rec record, j journal) map[string]bool {
 	jobs := map[string]bool{}
 	for _, e := range j.apps() {
 		now := r.read("", e.subject)
-		if now.App != nil && now.App.Compose && (e.Before.Finished || slices.Contains(rec.Migrations, e.Name) || r.isMigration(e.Name)) {
+		if a := cmp.Or(now.App, e.Before.App); a != nil && a.Compose && (e.Before.Finished || slices.Contains(rec.Migrations, e.Name) || r.isMigration(e.Name)) {
 			jobs[e.Name] = now.Running
 		}
 	}
@@ -96,61 +99,161 @@ func (r *Runner) stopJob(ctx context.Context, name string) error {
 	return err
 }
 
-// startRetiring takes back, in the background, the jobs that a failed release has left at its own version, once they have ended. The
-// caller must be Serve, or count in r.wg.
-func (r *Runner) startRetiring(rec record) {
-	if rec.State == app.ReleaseSucceeded || !rec.Ended() {
-		return
+// A leftJob is a job that still has the version of a release that has failed or was rolled back.
+type leftJob struct {
+	release  app.Release
+	rejected app.App
+	former   *app.App // nil: the release has added it
+}
+
+// leftJobOf returns the job with a name that rec has left, if it's still like that. Rollbacks of version 0.3.0 have left all theirs.
+func (r *Runner) leftJobOf(rec record, name string) (job leftJob, isLeft bool) {
+	now := r.appNow(name)
+	if now == nil || !now.Compose || !rec.Ended() || !slices.Contains(keptJobs(r.recordsOf(rec.Project), rec.Name), name) {
+		return job, false
 	}
 
+	job = leftJob{release: rec.Release, rejected: *now}
+	if rec.State == app.ReleaseSucceeded {
+		target, _ := chooseTarget(rec.Project, r.historyOf(rec.Project), rec.RollbackTo) // it has no content if it's gone
+		c, _ := r.contentOf(target.ID)
+		i := slices.IndexFunc(c.apps, func(a app.App) bool { return a.Name == name })
+		if i < 0 {
+			return job, false
+		}
+		job.former = new(r.asOfToday(c.apps[i]))
+		return job, !job.former.Spec.Equal(now.Spec)
+	}
+
+	c, _ := r.contentOf(rec.ID) // without its journal, there is no way back
+	i := c.journal.index(subject{ofApp, name})
+	if i < 0 {
+		return job, false
+	}
+	written := c.journal[i].written(state{}).App
+	if written == nil {
+		return job, false
+	}
+	job.rejected = *written
+	job.former = c.journal[i].Before.App
+	return job, now.CreatedAt.Equal(written.CreatedAt) && now.Spec.Equal(written.Spec)
+}
+
+// leftJobs returns those of a project.
+func (r *Runner) leftJobs(project string) (all []leftJob) {
+	for _, rec := range r.recordsOf(project) {
+		for _, name := range rec.KeptJobs {
+			if job, isLeft := r.leftJobOf(rec, name); isLeft {
+				all = append(all, job)
+			}
+		}
+	}
+	return all
+}
+
+// takeBack gives a job its former version without running that, or removes it.
+func (r *Runner) takeBack(ctx context.Context, job leftJob) error {
+	name := job.rejected.Name
+	if job.former == nil {
+		return r.cfg.Apps.Remove(ctx, name, false)
+	}
+
+	if err := r.cfg.CheckApp(ctx, job.rejected, *job.former); err != nil {
+		return err
+	}
+	if err := r.stopJob(ctx, name); err != nil {
+		return err
+	}
+	return r.restoreApp(ctx, name, func(now app.App) app.App { return rebase(*job.former, job.rejected, now) })
+}
+
+// startRetiring takes back, in the background, the jobs that a release has left, once they have ended. The caller must be Serve, or
+// count in r.wg.
+func (r *Runner) startRetiring(rec record) {
 	for _, name := range rec.KeptJobs {
 		r.wg.Go(func() {
 			if err := r.retire(rec, name); err != nil && r.term.Err() == nil {
-				r.cfg.Log.Warn("can't take back a migration of a failed release", "app", name, "err", err)
+				r.cfg.Log.Warn("can't take back a migration of a rejected release", "app", name, "err", err)
 			}
 		})
 	}
 }
 
 func (r *Runner) retire(rec record, name string) error {
-	c, err := r.contentOf(rec.ID)
-	i := c.journal.index(subject{ofApp, name})
-	if err != nil || i < 0 {
-		return err
+	hasEnded := func() bool {
+		now := r.read("", subject{ofApp, name})
+		return now.App == nil || (now.Done && !now.Running)
 	}
-
-	e := c.journal[i]
-	written := e.written(state{}).App
-	isLeft := func() bool {
-		now := r.appNow(name)
-		isSame := now != nil && written != nil && now.Compose && now.CreatedAt.Equal(written.CreatedAt) && now.Spec.Equal(written.Spec)
-		return isSame && slices.Contains(keptJobs(r.recordsOf(rec.Project), rec.Name), name)
+	if _, isLeft := r.leftJobOf(rec, name); !isLeft {
+		return nil
 	}
-	hasEnded := func() bool { now := r.read("", e.subject); return now.Done && !now.Running }
-	for isLeft() && !hasEnded() {
+	for !hasEnded() {
 		if !backoff.Sleep(r.term, time.Second) {
 			return nil
 		}
 	}
-	if !isLeft() {
-		return nil
-	}
 
 	spec := operations.Spec{Kind: app.OperationEdit, Projects: []string{rec.Project}, Subject: name, Unrecorded: true}
 	return r.cfg.Operations.Run(app.WithPrincipal(r.term, r.userOrProject(rec.Release)), spec, func(ctx context.Context) error {
-		switch {
-		case !isLeft() || !hasEnded():
-			return nil
-		case e.Before.App == nil:
-			return r.cfg.Apps.Remove(ctx, name, false)
+		if job, isLeft := r.leftJobOf(rec, name); isLeft && hasEnded() {
+			return r.takeBack(ctx, job)
 		}
-
-		if err := r.cfg.CheckApp(ctx, *r.appNow(name), *e.Before.App); err != nil {
-			return err
-		}
-		if err := r.stopJob(ctx, name); err != nil {
-			return err
-		}
-		return r.restoreApp(ctx, name, func(now app.App) app.App { return rebase(*e.Before.App, *written, now) })
+		return nil
 	})
+}
+
+// CheckJobs returns an ErrConflict if one of the apps is a job that has yet to go back. Starting or forking that would run a version
+// that was rejected.
+func (r *Runner) CheckJobs(project string, apps ...string) error {
+	for _, job := range r.leftJobs(project) {
+		if name := job.rejected.Name; slices.Contains(apps, name) && r.read("", subject{ofApp, name}).Running {
+			return app.WithRemedies(app.Conflict("%s of release %d, which was undone, is still running, and has to end first", name, job.release.Number),
+				app.NewRemedy("stops it halfway", "stop", name))
+		}
+	}
+	return nil
+}
+
+// beforeStart keeps a start outside of a release from running a job of a rejected release.
+func (r *Runner) beforeStart(ctx context.Context, name string) error {
+	project := app.ProjectOf(name)
+	if app.ReleaseID(ctx, project) != "" {
+		return nil
+	}
+	if err := r.CheckJobs(project, name); err != nil {
+		return err
+	}
+
+	for _, job := range r.leftJobs(project) {
+		if job.rejected.Name == name {
+			return r.takeBack(ctx, job)
+		}
+	}
+	return nil
+}
+
+// TakeBackJobs implements volumesnapshots.Releases.
+func (r *Runner) TakeBackJobs(ctx context.Context, name, snapshot string) error {
+	all := r.recordsOf(app.ProjectOf(name))
+	i := slices.IndexFunc(all, func(rec record) bool { return rec.Snapshot.Name == snapshot })
+	if i < 0 {
+		return nil
+	}
+
+	c, err := r.contentOf(all[i].ID)
+	if err != nil {
+		return err
+	}
+	needs := (&outageWatch{status: r.cfg.Apps.Status}).dependencies(name)
+	for _, e := range c.journal.apps() {
+		now, written := r.appNow(e.Name), e.written(state{}).App
+		isUnchanged := now != nil && written != nil && now.Spec.Equal(written.Spec)
+		if !isUnchanged || !now.Compose || !slices.Contains(needs, e.Name) || !r.isMigration(e.Name) {
+			continue
+		}
+		if err := r.takeBack(ctx, leftJob{rejected: *written, former: e.Before.App}); err != nil {
+			return fmt.Errorf("take back the migration %s: %w", e.Name, err)
+		}
+	}
+	return nil
 }

@@ -9,6 +9,9 @@ const variableName = `([A-Z][A-Z0-9]*(?:_[A-Z0-9]+)+)`
 
 var requiredVariable = regexp.MustCompile(`required variable (\w+)`) // in compose-go's words
 
+// harmlessLine matches the lines that are about something else, or about what the program does without.
+var harmlessLine = regexp.MustCompile(`(?im)^.*\b(column|field|skip|warn|optional|default|disabl|ignor).*$`)
+
 // complaints match the words in which programs commonly say that they lack a variable, whose name is the group.
 var complaints = []*regexp.Regexp{
 	regexp.MustCompile(`(?:KeyError: |key not found: |UndefinedValueError: )['"]?` + variableName),
@@ -20,6 +23,7 @@ var complaints = []*regexp.Regexp{
 
 // missingVariables returns the sorted names of the variables that a program's output complains of, unless they are set.
 func missingVariables(output string, set map[string]string) (names []string) {
+	output = harmlessLine.ReplaceAllString(output, "")
 	for _, pattern := range complaints {
 		for _, match := range pattern.FindAllStringSubmatch(output, 10) {
 			if set[match[1]] == "" {

@@ -15,6 +15,8 @@ func TestMissingVariables(t *testing.T) {
 		`key not found: "REDIS_URL" (KeyError)`:                "REDIS_URL",
 		"Error: column owner has 42 null values":               "",
 		"code: 'MODULE_NOT_FOUND'":                             "",
+		"Error: column USER_ID is required":                    "",
+		"SENTRY_DSN not set, skipping":                         "",
 		"KeyError: 'name'":                                     "",
 		"IS_SET is required to be a number":                    "",
 	} {

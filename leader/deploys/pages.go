@@ -26,8 +26,17 @@ func (r *Runner) prober() probe.Prober {
 
 // notePages records the pages of a release that work. A migration can also break an app that doesn't change.
 func (r *Runner) notePages(ctx context.Context, l *runningRelease) {
-	pages := r.prober().Working(ctx, l.record().Members)
-	l.edit(func(rec *record) { rec.Pages = pages })
+	if len(l.content().journal.apps()) > 0 { // its client has repeated a request
+		return
+	}
+
+	members := l.record().Members
+	pages := r.prober().Working(ctx, members)
+	skipped := slices.DeleteFunc(r.prober().Pages(ctx, members), func(p probe.Page) bool { return slices.Contains(pages, p) })
+	l.edit(func(rec *record) {
+		rec.Pages = pages
+		l.skippedPages = skipped
+	})
 }
 
 // rulesFor returns the rules for the pages of a release.
@@ -42,8 +51,8 @@ func (r *Runner) rulesFor(rec record) probe.Rules {
 	outages := outageWatch{release: rec, status: r.cfg.Apps.Status}
 	isDown := func(name string) bool { return outages.isDown(name) && !r.isMigration(name) }
 	return probe.Rules{
-		HasVisitors: true,
-		IsExcused:   func(name string) bool { return slices.ContainsFunc(outages.dependencies(name), isDown) },
+		OpenRequests: r.cfg.OpenRequests,
+		IsExcused:    func(name string) bool { return slices.ContainsFunc(outages.dependencies(name), isDown) },
 	}
 }
 
@@ -67,13 +76,23 @@ func (r *Runner) verify(l *runningRelease) (failure error) {
 		return a == nil || a.DesiredInstances() == 0
 	})
 
+	var skipped []probe.Page
+	l.edit(func(*record) { skipped = l.skippedPages })
+	for _, page := range skipped {
+		l.printf("Not checked: %s, because it was asleep or didn't work before the release.", page)
+	}
+
 	for _, result := range r.prober().Verify(l.ctx, pages, r.rulesFor(rec)) {
+		if isCancelled := l.ctx.Err() != nil && r.term.Err() == nil; isCancelled && result.Verdict == probe.Unknown {
+			failure = context.Cause(l.ctx)
+			break
+		}
+
 		switch result.Verdict {
 		case probe.Works:
-			l.printf("Checked: %s answers GET %s with the status %d.", result.App, result.Path, result.Code)
+			l.printf("Checked: %s.", result.Answer(result.Code))
 		case probe.Overloaded:
-			l.printf("warning: %s answers GET %s with the status %d. That can be due to its visitors, so it isn't rolled back",
-				result.App, result.Path, result.Code)
+			l.printf("warning: %s. That can be due to its visitors, so it isn't rolled back", result.Answer(result.Code))
 		case probe.Broken:
 			failure = errors.Join(failure, brokenError(result))
 		case probe.Unknown:
@@ -124,10 +143,10 @@ func (r *Runner) withBrokenPages(l *runningRelease, failure error) error {
 		case code == 0:
 			l.printf("Not checked: %s, because it gives no answer yet.", page)
 		case code < http.StatusInternalServerError:
-			l.printf("Checked: the former version of %s answers GET %s with the status %d.", page.App, page.Path, code)
+			l.printf("Checked: the former version of %s.", page.Answer(code))
 		default:
-			failure = fmt.Errorf("%w\nThe former version of %s now answers GET %s with the status %d, too. It may not work on the changed data",
-				failure, page.App, page.Path, code)
+			failure = fmt.Errorf("%w\nThe former version of %s, too. Its data may have changed, or something that it needs",
+				failure, page.Answer(code))
 		}
 	}
 	return failure
@@ -139,9 +158,9 @@ func (r *Runner) reportPages(ctx context.Context, l *runningRelease) {
 	for _, result := range r.prober().Verify(ctx, r.prober().Pages(ctx, rec.Members), r.rulesFor(rec)) {
 		switch {
 		case result.Verdict == probe.Works:
-			l.printf("Checked: %s answers GET %s with the status %d.", result.App, result.Path, result.Code)
+			l.printf("Checked: %s.", result.Answer(result.Code))
 		case result.Code != 0:
-			l.printf("warning: %s answers GET %s with the status %d: 'ltc logs %[1]s' shows its output", result.App, result.Path, result.Code)
+			l.printf("warning: %s: 'ltc logs %s' shows its output", result.Answer(result.Code), result.App)
 		}
 	}
 }

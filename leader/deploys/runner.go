@@ -105,7 +105,8 @@ type Config struct {
 	CheckApp    func(ctx context.Context, now, earlier app.App) error
 	CheckSecret func(ctx context.Context, name string) error
 
-	OpenSession func(context.Context, sessions.Spec) (sessions.Conn, error) // checks no rights
+	OpenRequests func(app string) int                                        // on all routers
+	OpenSession  func(context.Context, sessions.Spec) (sessions.Conn, error) // checks no rights
 
 	// RemovePreviews removes the forks that Lattice has made of a project, and returns their names.
 	RemovePreviews func(ctx context.Context, project string) ([]string, error)

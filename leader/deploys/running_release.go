@@ -10,6 +10,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/apply/probe"
 	"lattice/internal/backoff"
 	"lattice/internal/notify"
 	"lattice/internal/ratelimit"
@@ -43,7 +44,10 @@ type runningRelease struct {
 	source   *app.ReleaseSource // nil if the release has none of its own
 	journal  journal
 	sealed   bool
-	endData  func() // from Snapshots.BeginRelease, if that was called
+
+	skippedPages []probe.Page // that are not among the record's Pages
+
+	endData func() // from Snapshots.BeginRelease, if that was called
 
 	execution *execution // that makes the changes of a local release; nil: its client does
 }

@@ -49,7 +49,7 @@ func (r *Runner) Begin(ctx context.Context, req app.ReleaseRequest) (app.Release
 		if err := r.saveLive(l); err != nil {
 			return d, err
 		}
-		return d, r.protectData(ctx, l, req.Data)
+		return d, r.prepareChanges(ctx, l, req.Data)
 	case d.ID != "" || who.Deploy != nil:
 		return app.Release{}, errEnded(d)
 	}
@@ -81,7 +81,7 @@ func (r *Runner) Begin(ctx context.Context, req app.ReleaseRequest) (app.Release
 		l.cancel(err)
 		return app.Release{}, err
 	}
-	if err := r.protectData(ctx, l, req.Data); err != nil {
+	if err := r.prepareChanges(ctx, l, req.Data); err != nil {
 		l.cancel(err)
 		return app.Release{}, err
 	}
@@ -291,7 +291,7 @@ func (r *Runner) Change(ctx context.Context, req Request, apps []string, change 
 
 // changeImages protects the data of the apps, calls change, and journals the images that it has replaced.
 func (r *Runner) changeImages(ctx context.Context, l *runningRelease, apps []string, change func(context.Context) error) error {
-	if err := r.protectData(ctx, l, r.dataUses(apps)); err != nil {
+	if err := r.prepareChanges(ctx, l, r.dataUses(apps)); err != nil {
 		return err
 	}
 

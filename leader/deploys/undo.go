@@ -56,8 +56,7 @@ func (r *Runner) undo(l *runningRelease) (rolling []string) {
 		if p.now != nil && !p.settings && !p.remove {
 			r.withdrawFiles(l, p.Name)
 		}
-		isRunningJob := jobs[p.Name] && !p.remove && !p.settings
-		if isRunningJob || (p.kept != "" && p.Before.Finished) {
+		if (p.isRunningJob && !p.remove) || (p.kept != "" && p.Before.Finished) {
 			l.edit(func(rec *record) { rec.KeptJobs = append(slices.Clone(rec.KeptJobs), p.Name) })
 		}
 		_, isConverting := rec.Converting[p.Name]
@@ -190,7 +189,9 @@ func (r *Runner) undoApp(ctx context.Context, l *runningRelease, p reversal) err
 		if err := r.checkRecreate(l.record().Release, *p.Before.App); err != nil {
 			return err
 		}
-		if err := r.put(ctx, p.subject, p.Before); err != nil {
+		before := *p.Before.App
+		before.Stopped = before.Stopped || p.retire
+		if err := r.put(ctx, p.subject, state{App: &before}); err != nil {
 			return err
 		}
 	case p.settings, p.kept != "":
@@ -212,6 +213,7 @@ func (r *Runner) undoApp(ctx context.Context, l *runningRelease, p reversal) err
 		l.printf("%s goes back to revision %d, without being run.", p.Name, p.Before.App.Revision)
 	case p.rollBack:
 		l.printf("%s goes back to revision %d.", p.Name, p.Before.App.Revision)
+	case p.isRunningJob: // awaitMigrations says what happens
 	case p.kept != "" && !isExpected:
 		l.printf("warning: %s stays at revision %d, because %s; 'ltc rollback %[1]s %[4]d' goes back",
 			p.Name, p.now.Revision, p.kept, p.Before.App.Revision)

@@ -37,6 +37,8 @@ type reversal struct {
 	retire   bool   // it's a job, which is stopped before it goes back
 	start    bool   // the release has stopped it
 	kept     string // why the app stays at its new revision
+
+	isRunningJob bool // it only goes back when it has ended
 }
 
 // planReversal decides about one app, without regard to the others.
@@ -47,7 +49,8 @@ func planReversal(e entry, now *app.App, isLocal, isIdleJob bool) reversal {
 
 	switch {
 	case written == nil:
-		p.recreate = now == nil && e.Before.Running && !before.WritesData()
+		p.recreate = now == nil && ((e.Before.Running && !before.WritesData()) || isIdleJob)
+		p.retire = p.recreate && isIdleJob
 		return p
 	case now == nil, !now.CreatedAt.Equal(written.CreatedAt):
 		return p
@@ -95,6 +98,10 @@ func planUndo(
 		isRunning, isJob := jobs[e.Name]
 		isIdleJob := isJob && !isRunning
 		p := planReversal(e, appNow(e.Name), isLocal, isIdleJob)
+		p.isRunningJob = isRunning && !p.settings
+		if p.now == nil && e.Before.Running && e.written(state{}).App == nil && hasOwnData(*e.Before.App, j, appNow) {
+			p.recreate = true
+		}
 		switch {
 		case allows == nil:
 		case p.recreate:
@@ -126,6 +133,25 @@ func planUndo(
 		}
 	}
 	return plans
+}
+
+// hasOwnData reports whether a removed app would find its data as it has left it: that is in named volumes or directories, which no other
+// app of the release has taken over.
+func hasOwnData(removed app.App, j journal, appNow func(name string) *app.App) bool {
+	isAnonymous := func(d app.Data) bool { return d.Kind == app.DataVolume && d.Volume.IsAnonymous() }
+	hasTakenOver := func(e entry) bool {
+		other := appNow(e.Name)
+		if other == nil {
+			return false
+		}
+		_, shares := other.CommonData(&removed)
+		if before := e.Before.App; shares && before != nil {
+			_, sharedBefore := before.CommonData(&removed)
+			return !sharedBefore
+		}
+		return shares
+	}
+	return !slices.ContainsFunc(removed.WrittenData(0), isAnonymous) && !slices.ContainsFunc(j.apps(), hasTakenOver)
 }
 
 // want returns an app that is now as given after the reversal.

@@ -123,6 +123,9 @@ func (m *Manager) prepare(ctx context.Context, p app.Project) (o order, err erro
 	if len(o.apps) == 0 && !p.Fork.Source.Empty {
 		return o, app.Invalid("the project %.100s has no apps to fork: choose one of those in 'ltc project list'", o.parent.Name)
 	}
+	if err := m.cfg.Deploys.CheckJobs(o.parent.Name, m.cfg.Scheduler.AppNames(o.parent.Name)...); err != nil {
+		return o, err
+	}
 	if err := m.checkSecrets(o.parent.Name, o.parent.Forks.Secrets); err != nil {
 		return o, err
 	}

@@ -33,8 +33,19 @@ func (m *Manager) Remove(ctx context.Context, name, reason string) error {
 	return m.beginRemoval(ctx, p, reason)
 }
 
-// RemoveGenerated removes the previews, rehearsals and drills of a project that is being removed, and returns their names.
+// RemoveGenerated removes the previews, rehearsals and drills of a project that is being removed, and returns their names. It
+// also turns previews off.
 func (m *Manager) RemoveGenerated(ctx context.Context, parent string) (removed []string, err error) {
+	if len(m.cfg.Scheduler.Project(parent).Forks.Previews.Branches) > 0 {
+		_, err := m.cfg.Scheduler.ChangeProject(ctx, parent, func(p app.Project) app.Project {
+			p.Forks.Previews = app.PreviewSettings{}
+			return p
+		})
+		if err != nil {
+			return nil, fmt.Errorf("turn its previews off: %w", err)
+		}
+	}
+
 	for _, p := range m.cfg.Scheduler.Forks() {
 		if f := p.Fork; f.Parent != parent || f.Purpose == app.ForkManual || f.State == app.ForkRemoving {
 			continue

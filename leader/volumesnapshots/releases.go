@@ -18,6 +18,9 @@ type Releases interface {
 	// RecordRestore notes that a user has undone the release that has taken a snapshot.
 	RecordRestore(project, snapshot string) error
 
+	// TakeBackJobs gives the migrations that an app depends on the versions from before the release that has taken a snapshot.
+	TakeBackJobs(ctx context.Context, name, snapshot string) error
+
 	// NeededSnapshots returns the names of the snapshots that undo a project's latest failures.
 	NeededSnapshots(project string) []string
 }
@@ -102,6 +105,9 @@ func (k *Keeper) RestoreData(ctx context.Context, name string, only []string, ma
 		return a, err
 	}
 	err = k.restore(ctx, project, part.Snapshots, []string{name}, func(epochs []volumes.NewEpoch) (err error) {
+		if err := k.releases.TakeBackJobs(ctx, name, point.Snapshot.Name); err != nil { // or they would run again on the restored data
+			return err
+		}
 		if a, err = k.sched.ReturnToRestorePoint(ctx, name, point.Snapshot.Name, epochs); err != nil {
 			return err
 		}

@@ -35,6 +35,7 @@ func (l *leader) openDeploys() (err error) {
 		RemovePreviews: func(ctx context.Context, project string) ([]string, error) {
 			return l.forks.RemoveGenerated(ctx, project)
 		},
+		OpenRequests: l.requestsInFlight,
 		OpenSession: func(ctx context.Context, spec sessions.Spec) (sessions.Conn, error) {
 			s, err := l.broker.Open(ctx, ctx, spec)
 			if err != nil {

@@ -337,6 +337,20 @@ func (i routesAPI) RouteStatuses() []app.RouteStatus {
 	return i.l.routers.AddCounts(i.l.ingress.RouteStatuses())
 }
 
+// requestsInFlight returns the open requests to an app on all routers.
+func (l *leader) requestsInFlight(name string) (n int) {
+	counted := map[app.Backend]bool{} // several routes share a backend
+	for _, route := range (routesAPI{l}).RouteStatuses() {
+		for _, b := range route.Backends {
+			if b.App == name && route.Connections == nil && !counted[b.Backend] {
+				counted[b.Backend] = true
+				n += b.InFlight
+			}
+		}
+	}
+	return n
+}
+
 // awaitReports closes l.routesReady when the routes are complete, and returns when ctx is done.
 func (l *leader) awaitReports(ctx context.Context) error {
 	began := time.Now()

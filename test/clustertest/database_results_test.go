@@ -212,12 +212,15 @@ func (c *databaseCluster) testBackupBringsItsVersion() {
 	c.expect("17, old rows, data data-2 data-3")
 	must(c.RollBackDatabase(ctx, "db.shop", ignoreStep))(c.t)
 	c.expect("18, newest rows, data data-2 data-3")
+	must(c.RollBackDatabaseTo(ctx, "db.shop", "data", ignoreStep))(c.t)
+	c.expect("17, later rows, data data-2 data-3")
 }
 
 func (c *databaseCluster) testBackupBringsTheDatabase() {
 	ctx := c.t.Context()
 	server := c.Status("db.shop").App
 	server.MemoryMB = 300
+	server.Command, server.Args = server.Args, nil
 	must(c.UpdateApp(ctx, server, app.RolloutOptions{}, false))(c.t)
 	time.Sleep(time.Minute)
 	saved := c.backUp()
@@ -226,8 +229,9 @@ func (c *databaseCluster) testBackupBringsTheDatabase() {
 
 	must(addUser(c.t, c.Cluster, "editor", "shop").RestoreVolume(ctx, saved.Name, api.VolumeRestoreRequest{}, ignoreProgress))(c.t)
 	c.expect("17, old rows, data")
-	if got := c.Status("db.shop").App.MemoryMB; got != 300 {
-		c.t.Errorf("its limit is %d MiB", got)
+	must(c.ChangeDatabasePassword(ctx, "db.shop", ignoreStep))(c.t)
+	if got := c.Status("db.shop").App; got.MemoryMB != 300 || !slices.Equal(got.Command, server.Command) {
+		c.t.Errorf("it has the command %v and %d MiB", got.Command, got.MemoryMB)
 	}
 
 	c.crashes.Store(true)

@@ -9,12 +9,16 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"lattice/api"
 	"lattice/app"
 	"lattice/apply"
+	"lattice/apply/execute"
+	"lattice/apply/plan"
+	"lattice/apply/prepare"
 	"lattice/apply/source"
 	"lattice/test/clustertest"
 )
@@ -48,6 +52,9 @@ func TestReleasesAreChecked(t *testing.T) {
 		"rollback":            (*checkedShop).testRolledBackMigrationGoesBack,
 		"broken page":         (*checkedShop).testBrokenPageFailsTheRelease,
 		"visitors":            (*checkedShop).testVisitorsForceNoRollback,
+		"full pool":           (*checkedShop).testLoadForcesNoRollback,
+		"cancelled check":     (*checkedShop).testCancelledCheckUndoes,
+		"removed service":     (*checkedShop).testRemovedServiceComesBack,
 		"edit":                (*checkedShop).testBrokenEditGoesBack,
 		"removal":             (*checkedShop).testRemovalEndsAlerts,
 	} {
@@ -79,12 +86,18 @@ func newCheckedShop(t *testing.T) *checkedShop {
 	return c
 }
 
-// site answers with the status in V, and with 500 for any other path than the front page.
+// site answers with the status in V, and with 500 for any other path than the front page, or if it's busy with reports.
 func site(p *clustertest.Process) int {
+	const poolSize = 5
+	var open atomic.Int32
 	srv := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		defer open.Add(-1)
 		status := http.StatusInternalServerError
-		if r.URL.Path == "/" {
+		if isFull := open.Add(1) > poolSize; r.URL.Path == "/" && !isFull {
 			_, _ = fmt.Sscan(p.Getenv("V"), &status)
+		}
+		if r.URL.Path == "/report" {
+			p.Sleep(25 * time.Second)
 		}
 		w.WriteHeader(status)
 	})}
@@ -156,6 +169,12 @@ func (c *checkedShop) testCancelledMigrationGoesBackLater() {
 	check(c.t, c.CancelRelease(c.t.Context(), must(c.Releases(c.t.Context()))(c.t)[0].ID))
 	deploying.Wait()
 
+	_, restarted := c.Order(c.t.Context(), "migrate.shop", app.Order{Action: app.OrderRestart})
+	_, forked := c.CreateFork(c.t.Context(), "shop", app.ForkRequest{Name: "copy"})
+	if !errors.Is(restarted, app.ErrConflict) || !errors.Is(forked, app.ErrConflict) {
+		c.t.Errorf("a restart has ended with %v, and a fork with %v", restarted, forked)
+	}
+
 	c.Brain.Stop()
 	c.Brain.Start()
 	c.expect(200, "200 201")
@@ -166,7 +185,7 @@ func (c *checkedShop) testCancelledMigrationGoesBackLater() {
 func (c *checkedShop) testRolledBackMigrationGoesBack() {
 	check(c.t, c.up("201"))
 	must(c.RollBackProject(c.t.Context(), app.ProjectRollback{Project: "shop"}))(c.t)
-	c.expectOutput("Checked: web.shop answers GET / with the status 200")
+	c.expectOutput("Checked: web.shop answers GET / on web-shop with the status 200")
 	c.expect(200, "200 201")
 
 	c.stopAndStart()
@@ -177,7 +196,7 @@ func (c *checkedShop) testBrokenPageFailsTheRelease() {
 	if err := c.up("500"); !strings.Contains(fmt.Sprint(err), "with the status 500") {
 		c.t.Fatalf("got %v", err)
 	}
-	c.expectOutput("migrate.shop had completed", "the former version of web.shop answers GET / with the status 200")
+	c.expectOutput("migrate.shop had completed", "the former version of web.shop answers GET / on web-shop with the status 200")
 	c.expect(200, "200 500")
 }
 
@@ -201,6 +220,48 @@ func (c *checkedShop) testVisitorsForceNoRollback() {
 
 	check(c.t, c.up("503")) // overload looks the same
 	c.expectOutput("isn't rolled back")
+}
+
+func (c *checkedShop) testLoadForcesNoRollback() {
+	var visiting sync.WaitGroup
+	defer visiting.Wait()
+	visiting.Go(func() {
+		time.Sleep(time.Second) // after the first check
+		for range 200 {
+			visiting.Go(func() { c.Get("web-shop", "/report") })
+			time.Sleep(100 * time.Millisecond)
+		}
+	})
+
+	check(c.t, c.up("201"))
+	c.expect(201, "200 201")
+}
+
+func (c *checkedShop) testCancelledCheckUndoes() {
+	var deploying sync.WaitGroup
+	deploying.Go(func() { _ = c.up("502") })
+	time.Sleep(time.Minute)
+	check(c.t, c.CancelRelease(c.t.Context(), must(c.Releases(c.t.Context()))(c.t)[0].ID))
+	deploying.Wait()
+	c.expect(200, "200 502")
+}
+
+func (c *checkedShop) testRemovedServiceComesBack() {
+	write := func(text string) { check(c.t, os.WriteFile(filepath.Join(c.dir, "compose.yaml"), []byte(text), 0o600)) }
+	write(checkedShopFile + "  api: {image: cluster/shop/web, command: [serve], volumes: ['data:/data']}\nvolumes: {data: {}}\n")
+	check(c.t, c.up("200"))
+
+	write(strings.ReplaceAll(checkedShopFile, "migrate:", "renamed:"))
+	files := must(source.Load(c.t.Context(), source.Source{Dir: c.dir, Host: "laptop", Env: map[string]string{"V": "500"}}))(c.t)
+	e := &apply.Env{Brain: c.Client, Progress: apply.Silent{}, Force: true}
+	if _, err := execute.New(e).Run(c.t.Context(), must(prepare.Files(c.t.Context(), e, files, plan.Options{Prune: true}))(c.t)); err == nil {
+		c.t.Fatal("it has succeeded")
+	}
+
+	c.WaitRunning("api.shop", 1)
+	c.expect(200, "200 200 500")
+	c.stopAndStart()
+	c.expect(200, "200 200 500 200")
 }
 
 func (c *checkedShop) testBrokenEditGoesBack() {

@@ -10,7 +10,8 @@
 #   kept       prints the names that restore has kept, one on each line
 #   size_of    prints the bytes of one of those
 #   forget     deletes one of those
-#   check_login  logs in over the network as $LATTICE_USER, with $LATTICE_PASSWORD
+#   log_in     logs in at the address $1 as $LATTICE_USER, with $LATTICE_PASSWORD
+#   admit      gives that user that password, if the engine stores it
 #   unload     writes the whole server, except for kept data, to files in the working directory
 #   load       fills a new server from those files
 set -eu
@@ -153,6 +154,16 @@ kept_name() {
 		sleep 1
 	done
 	echo "$name"
+}
+
+# check_login avoids the loopback address, where a server may ask for no password.
+check_login() {
+	address=$(hostname -i 2>/dev/null | tr ' ' '\n' | grep -vE '^127\.|:' | head -n 1)
+	log_in "${address:-127.0.0.1}"
+}
+
+ensure_login() {
+	(check_login) 2>/dev/null || { admit && check_login; }
 }
 
 kept_sizes() {

@@ -168,7 +168,13 @@ kept() { sql -e "SELECT schema_name $own_databases AND schema_name RLIKE '$kept_
 
 size_of() { sql -e "SELECT coalesce(sum(data_length + index_length), 0) FROM information_schema.tables WHERE table_schema = '$1'"; }
 
-check_login() { MYSQL_PWD=$LATTICE_PASSWORD mariadb -h 127.0.0.1 -u "$LATTICE_USER" -e 'DO 1' "$database"; }
+log_in() { MYSQL_PWD=$LATTICE_PASSWORD mariadb -h "$1" -u "$LATTICE_USER" -e 'DO 1' "$database"; }
+
+admit() {
+	case $LATTICE_PASSWORD in *[\'\\]*) die "A password with quotes or backslashes can't be set." ;; esac
+	echo "SET sql_log_bin = 0; ALTER USER '$LATTICE_USER'@'%' IDENTIFIED BY '$LATTICE_PASSWORD'" | sql >/dev/null 2>&1 ||
+		die "The password can't be set, because root has another one."
+}
 
 forget() { sql -e "DROP DATABASE $1"; }
 

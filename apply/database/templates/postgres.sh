@@ -123,7 +123,15 @@ kept() { sql -c "SELECT datname FROM pg_database WHERE datname ~ '$kept_pattern'
 
 size_of() { sql -c "SELECT pg_database_size('$1')"; }
 
-check_login() { PGUSER=$LATTICE_USER PGPASSWORD=$LATTICE_PASSWORD psql -Xwq -h 127.0.0.1 -c ''; }
+log_in() { PGUSER=$LATTICE_USER PGPASSWORD=$LATTICE_PASSWORD psql -Xwq -h "$1" -c ''; }
+
+admit() {
+	sql -v user="$LATTICE_USER" <<-'EOF'
+		\set word `printf %s "$LATTICE_PASSWORD"`
+		SET log_statement = none;
+		ALTER ROLE :"user" PASSWORD :'word';
+	EOF
+}
 
 forget() { sql -c "DROP DATABASE \"$1\""; }
 

@@ -58,12 +58,11 @@ services:
       test: |
         pg_isready -h 127.0.0.1 -U app || exit 1
         [ ! -e /dev/shm/.password ] || exit 0
-        if PGPASSWORD=$$POSTGRES_PASSWORD psql -Xw -h 127.0.0.1 -U app -c ''; then
-          [ -e $$PGDATA/.initialized ] || { sync -f $$PGDATA && touch $$PGDATA/.initialized; } || exit 1
-        else
-          [ -e $$PGDATA/.initialized ] || exit 1
+        if [ -e $$PGDATA/.initialized ]; then
           printf '%s\n' '\set word `printf %s "$$POSTGRES_PASSWORD"`' "ALTER ROLE app PASSWORD :'word'" |
             PGOPTIONS='-c log_statement=none -c synchronous_commit=local' psql -Xwq -U app -d template1
+        else
+          PGPASSWORD=$$POSTGRES_PASSWORD psql -Xw -h 127.0.0.1 -U app -c '' && sync -f $$PGDATA && touch $$PGDATA/.initialized || exit 1
         fi
         touch /dev/shm/.password
       interval: 5s

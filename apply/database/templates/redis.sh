@@ -137,8 +137,10 @@ kept() { find "$(config dir)" -maxdepth 1 -name '*.rdb' | sed 's|.*/||; s/\.rdb$
 
 size_of() { wc -c <"$(config dir)/$1.rdb"; }
 
-check_login() {
-	reply=$(REDISCLI_AUTH=$LATTICE_PASSWORD cli --user "$LATTICE_USER" dbsize 2>&1)
+admit() { :; }
+
+log_in() {
+	reply=$(REDISCLI_AUTH=$LATTICE_PASSWORD cli -h "$1" --user "$LATTICE_USER" dbsize 2>&1)
 	! echo "$reply" | grep -qE 'NOAUTH|WRONGPASS|AUTH failed' || die "$reply"
 }
 

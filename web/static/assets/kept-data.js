@@ -1,7 +1,7 @@
 // The data that restores, upgrades and the like have replaced, with the commands that bring it back or delete it.
 import { html } from './lib.js';
 import { projectOf } from './store.js';
-import { Copyable, Failure, Table } from './ui.js';
+import { Copyable, Failure, Section, Table } from './ui.js';
 import { bytes, moment, shell } from './format.js';
 import { usePolled } from './watched.js';
 
@@ -36,9 +36,9 @@ export function KeptData({ project }) {
   const shown = all?.filter((k) => !project || projectOf(k.owner) === project) ?? [];
   if (!shown.length) return html`<${Failure} error=${error} />`;
 
-  return html`<h2>Kept data</h2>
-    <p class="muted">No app uses this data any more. It stays until you delete it.</p>
+  return html`<${Section} title="Kept data" sub="No app uses this data any more. It stays until you delete it.">
     <${Table} label="Kept data" columns=${['Data', 'Size']}>
       ${shown.map((k) => html`<${Row} key=${k.from + k.name} k=${k} />`)}
-    <//>`;
+    <//>
+  <//>`;
 }
