@@ -189,7 +189,8 @@ func TestQuiet(t *testing.T) {
 		project-start project-stop project-use registry-login release remove-droplet repository ssh ssh-key-add ssh-key-remove sync
 		target-add target-remove target-use test tunnel uninstall up user-invite user-passwd visualize volume-import
 		volume-backups-passphrase volume-backups-check volume-backups-status catalog service-dump service-import service-prune
-		service-rollback service-shell service-show service-templates service-tunnel service-upgrade fork volume-backups-drill`)
+		service-password service-rollback service-shell service-show service-templates service-tunnel service-upgrade fork
+		volume-backups-drill`)
 
 	var missing func(cmd *cobra.Command)
 	missing = func(cmd *cobra.Command) {

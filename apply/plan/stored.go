@@ -24,7 +24,7 @@ func (d *Deployment) Hold(name string) bool {
 
 // HoldOtherVersions keeps a deployment of source.LoadStored from changing versions, unless a variable chooses the image. An app
 // can differ from its source after 'up SERVICE', a rollback or a failed release. jobs are one-shot services that are known
-// to differ, and must not run. The result has the apps that are left alone.
+// to differ, or that were rolled back, and must not run. The result has the apps that would have changed.
 func (d *Deployment) HoldOtherVersions(jobs []string) (held []string) {
 	for i := range d.Steps {
 		s := &d.Steps[i]
@@ -42,7 +42,7 @@ func (d *Deployment) HoldOtherVersions(jobs []string) (held []string) {
 			continue
 		}
 
-		if d.Hold(s.App) || s.OneShot {
+		if d.Hold(s.App) {
 			held = append(held, s.App)
 		}
 		if s.OneShot {

@@ -27,7 +27,7 @@ type hold struct {
 	Rejected fingerprints // of the last commit that was deployed
 	Project  bool         // the project was rolled back since
 	Apps     []string     // the apps that were rolled back since
-	Jobs     []string     // see keptJobs
+	Jobs     []string     // see heldJobs
 }
 
 // errHeld ends a deploy, successfully, that would only undo the rollback of its project.
@@ -49,22 +49,25 @@ func (r *Runner) holdFor(d app.Release, req Request) hold {
 		return hold{}
 	}
 	rec := r.current(d.Project, d.Name)
-	return hold{Rejected: rec.Fingerprints, Project: rec.RolledBack, Apps: rec.Held, Jobs: keptJobs(r.recordsOf(d.Project), d.Name)}
+	kept, rolledBack := heldJobs(r.recordsOf(d.Project), d.Name)
+	return hold{Rejected: rec.Fingerprints, Project: rec.RolledBack, Apps: rec.Held, Jobs: slices.Concat(kept, rolledBack)}
 }
 
-// keptJobs returns the one-shot services of a set whose versions are from a source that has failed or was rolled back.
-func keptJobs(newestFirst []record, set string) (names []string) {
+// heldJobs returns the one-shot services of a set whose versions are from a source that has failed or was rolled back, and
+// those that have gone back with a rollback since its last source.
+func heldJobs(newestFirst []record, set string) (kept, rolledBack []string) {
 	for _, rec := range newestFirst {
 		if rec.Name != set || rec.Trigger == app.TriggerVariables {
 			continue
 		}
 
-		names = append(names, rec.KeptJobs...)
+		kept = append(kept, rec.KeptJobs...)
+		rolledBack = append(rolledBack, rec.RolledBackJobs...)
 		if rec.hasSetSource() {
 			break
 		}
 	}
-	return names
+	return kept, rolledBack
 }
 
 // inheritHold passes a hold on to a release that has no new source.

@@ -109,7 +109,8 @@ type leftJob struct {
 // leftJobOf returns the job with a name that rec has left, if it's still like that. Rollbacks of version 0.3.0 have left all theirs.
 func (r *Runner) leftJobOf(rec record, name string) (job leftJob, isLeft bool) {
 	now := r.appNow(name)
-	if now == nil || !now.Compose || !rec.Ended() || !slices.Contains(keptJobs(r.recordsOf(rec.Project), rec.Name), name) {
+	kept, _ := heldJobs(r.recordsOf(rec.Project), rec.Name)
+	if now == nil || !now.Compose || !rec.Ended() || !slices.Contains(kept, name) {
 		return job, false
 	}
 

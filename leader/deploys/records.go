@@ -45,6 +45,9 @@ type record struct {
 
 	KeptJobs []string `json:"kept_jobs,omitempty"` // the one-shot services that stayed at a newer version when the others went back
 
+	// RolledBackJobs went back with a rollback. Variables don't, so a deploy for variables could give them the rejected version again.
+	RolledBackJobs []string `json:"rolled_back_jobs,omitempty"`
+
 	Built []string `json:"built,omitempty"` // the digests of images that it has built
 
 	// Until its watch is over:

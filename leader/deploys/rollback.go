@@ -385,6 +385,7 @@ func (r *Runner) RollBack(ctx context.Context, req app.ProjectRollback, check fu
 	rec.AwaitsData = req.RestoreData
 	rec.RollbackTo = p.target.Number
 	rec.KeptJobs = p.oneShots
+	rec.RolledBackJobs = p.jobs
 	for _, e := range p.apps {
 		rec.Planned = append(rec.Planned, e.Name)
 	}

@@ -94,11 +94,11 @@ volumes: {data: {}}`)
 		"new.yaml", "name: new\nimage: IMAGE\ncommand: [exit, '3']")
 	unchanged()
 
-	// A migration that has run isn't taken back, which would run the old one again.
+	// A migration that has run goes back too, but its old version doesn't run again.
 	job := "services: {job: {image: IMAGE, command: [exit, '0', v%d]}, next: {image: IMAGE, command: [%s], expose: [8080],\n" +
 		"  depends_on: {job: {condition: service_completed_successfully}}}}"
 	deploy(app.ReleaseSucceeded, "job.shop created.", "compose.yaml", fmt.Sprintf(job, 1, "serve"))
-	deploy(app.ReleaseFailed, "job.shop stays at revision 2", "compose.yaml", fmt.Sprintf(job, 2, "exit, '1'"))
+	deploy(app.ReleaseFailed, "job.shop goes back to revision 1, without being run", "compose.yaml", fmt.Sprintf(job, 2, "exit, '1'"))
 	must(0, errors.Join(c.RemoveApp(ctx, "job.shop", false), c.RemoveApp(ctx, "next.shop", false)))(t)
 
 	// A secret goes back with its app, also if that gets its settings back by an update.

@@ -222,6 +222,11 @@ func newVictim(t *testing.T) *victim {
 		backup := must(c.BackUpVolume(ctx, volume.ID, api.VolumeBackupRequest{OrArchive: true}, func(app.VolumeProgress) {}))(t)
 		v.names = append(v.names, volume.ID, volume.VolumeKey.String(), backup.Name)
 	}
+	old := app.App{Name: "old.zebra", Spec: app.Spec{Image: image}, Scale: app.Scale{Instances: 1}}
+	old.Volumes = []app.Volume{{Source: "data", Path: "/data"}}
+	must(v.owner.CreateApp(ctx, old))(t)
+	c.WaitRunning(old.Name, 1)
+	must(0, v.owner.RemoveApp(ctx, old.Name, false))(t) // its volume is kept
 
 	copied := must(v.owner.CreateFork(ctx, "zebra", app.ForkRequest{Name: "copy", Source: app.ForkSource{Empty: true}}))(t)
 	v.names = append(v.names, must(v.owner.AwaitFork(ctx, copied.Name, func(string) {}))(t).Name)

@@ -258,7 +258,9 @@ func (c *checkedShop) testRemovedServiceComesBack() {
 		c.t.Fatal("it has succeeded")
 	}
 
-	c.WaitRunning("api.shop", 1)
+	c.Wait("the removed service runs again", func() bool {
+		return slices.ContainsFunc(c.Status("api.shop").Instances, app.Instance.Accepting)
+	})
 	c.expect(200, "200 200 500")
 	c.stopAndStart()
 	c.expect(200, "200 200 500 200")

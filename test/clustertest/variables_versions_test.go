@@ -67,7 +67,8 @@ func TestVariablesChangeNothingElse(t *testing.T) {
 	must(0, up("JOB", "1"))(t)
 	must(0, up("JOB", "2"))(t)
 	must(c.SetStopped(ctx, "idle.shop", true))(t)
-	expectDeploy(t, c.Client, must(c.RollBackProject(ctx, app.ProjectRollback{Project: "shop"}))(t), app.ReleaseSucceeded, "seed.shop stays")
+	rollback := must(c.RollBackProject(ctx, app.ProjectRollback{Project: "shop"}))(t)
+	expectDeploy(t, c.Client, rollback, app.ReleaseSucceeded, "seed.shop goes back without being run")
 	set("A", "1", app.ReleaseSucceeded, "")
 	set("B", "1", app.ReleaseSucceeded, "migrate.shop stays as it is")
 	if isStopped := c.Status("idle.shop").App.Stopped; runs.Load() != 4 || !isStopped {
@@ -78,7 +79,7 @@ func TestVariablesChangeNothingElse(t *testing.T) {
 	if up("JOB", "fails", "web") == nil {
 		t.Fatal("the migration hasn't failed")
 	}
-	set("A", "2", app.ReleaseSucceeded, "migrate.shop stays as it is")
+	set("A", "2", app.ReleaseSucceeded, "db.shop stays as it is")
 	if db := c.Status("db.shop").App; db.Revision != 1 {
 		t.Errorf("the database was upgraded to %s", db.Image)
 	}

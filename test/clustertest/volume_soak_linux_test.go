@@ -304,6 +304,9 @@ func (s *soak) unmount(n *clustertest.Node) {
 	s.Wait("the disk of "+n.Name+" is unmounted", func() bool {
 		_ = volumes.UnmountImages(filepath.Join(n.DataDir, "cell", "volumes")) // after a power cut, it also reports the dead disk
 		err := unix.Unmount(n.DataDir, 0)
+		if errors.Is(err, unix.EBUSY) { // the kernel frees loop devices later, and virtual time doesn't wait for it
+			_ = unix.Nanosleep(&unix.Timespec{Nsec: int64(50 * time.Millisecond)}, nil)
+		}
 		return err == nil || errors.Is(err, unix.EINVAL)
 	})
 }
