@@ -11204,6 +11204,9 @@ components:
           description: 0 if unknown, as for a snapshot, which shares its blocks.
           type: integer
           format: int64
+        image:
+          description: of the database's version that has written it, after `version_change`.
+          type: string
         way_back:
           description: it has no command if there is none, and its effect is then a sentence of advice.
           $ref: '#/components/schemas/Remedy'
@@ -11215,13 +11218,13 @@ components:
         A KeptOrigin says what has replaced KeptData.
 
         - `restore`: of a backup, or the import of an archive.
-        - `upgrade`: or another change of a database's version.
+        - `version_change`: of a database, in an upgrade, a rollback or a restore.
         - `import`: of a dump.
         - `rollback`: to a snapshot.
         - `failover`: or the restore of a lost volume that has turned up again.
         - `removal`: of its app.
       type: string
-      enum: [restore, upgrade, import, rollback, failover, removal]
+      enum: [restore, version_change, import, rollback, failover, removal]
     Keyring:
       description: A Keyring has the encryption keys for gossip (AES-256). The first key encrypts; all keys decrypt.
       type: object
@@ -16324,6 +16327,10 @@ components:
         complete:
           description: all that was asked for is done.
           type: boolean
+        switched:
+          description: '`switched` has the volumes that databases ran on before a restore gave them another version.'
+          type: array
+          items: {$ref: '#/components/schemas/VolumeKey'}
     VolumeRestoreRequest:
       description: VolumeRestoreRequest asks for a volume from a backup.
       type: object

@@ -34,12 +34,12 @@ type KeptOrigin string
 
 // Origins of kept data.
 const (
-	KeptByRestore  KeptOrigin = "restore"  // of a backup, or the import of an archive
-	KeptByUpgrade  KeptOrigin = "upgrade"  // or another change of a database's version
-	KeptByImport   KeptOrigin = "import"   // of a dump
-	KeptByRollback KeptOrigin = "rollback" // to a snapshot
-	KeptByFailover KeptOrigin = "failover" // or the restore of a lost volume that has turned up again
-	KeptByRemoval  KeptOrigin = "removal"  // of its app
+	KeptByRestore  KeptOrigin = "restore"        // of a backup, or the import of an archive
+	KeptBySwitch   KeptOrigin = "version_change" // of a database, in an upgrade, a rollback or a restore
+	KeptByImport   KeptOrigin = "import"         // of a dump
+	KeptByRollback KeptOrigin = "rollback"       // to a snapshot
+	KeptByFailover KeptOrigin = "failover"       // or the restore of a lost volume that has turned up again
+	KeptByRemoval  KeptOrigin = "removal"        // of its app
 )
 
 // KeptData is data that no app uses any more. It stays until a user deletes it.
@@ -50,6 +50,7 @@ type KeptData struct {
 	Origin KeptOrigin `json:"origin"`          // what has replaced it
 	At     time.Time  `json:"at,omitzero"`     // when it was replaced; zero if that is unknown
 	Bytes  int64      `json:"bytes,omitempty"` // 0 if unknown, as for a snapshot, which shares its blocks
+	Image  string     `json:"image,omitempty"` // of the database's version that has written it, after KeptBySwitch
 
 	WayBack Remedy `json:"way_back"` // it has no command if there is none, and its effect is then a sentence of advice
 	Delete  Remedy `json:"delete"`   // the command that deletes it for good
@@ -85,8 +86,11 @@ func keptVolume(v VolumeStatus, db *Database) KeptData {
 		k.At = v.Replaced.At
 		k.WayBack = NewRemedy("puts it back", "volume", "restore", "--undo", name)
 	case v.Role == VolumeRoleKept && db != nil:
-		k.Origin = KeptByUpgrade
+		k.Origin = KeptBySwitch
 		k.From = v.App
+		if i := slices.IndexFunc(db.Kept, func(kept DatabaseVersion) bool { return kept.Volume == v.Name }); i >= 0 {
+			k.Image = db.Kept[i].Image
+		}
 		k.WayBack = NewRemedy("returns to it", "service", "rollback", v.App)
 		if len(db.Kept) > 0 && db.Kept[0].Volume != v.Name {
 			k.WayBack = NewRemedy("returns to it", "service", "rollback", v.App, "--to", v.Name)
@@ -96,7 +100,7 @@ func keptVolume(v VolumeStatus, db *Database) KeptData {
 		k.WayBack = NewRemedy("makes a backup, which can be restored as any volume", "volume", "backup", name)
 	default:
 		k.Origin = KeptByRemoval
-		k.WayBack.Effect = "create or deploy its app or its database again"
+		k.WayBack.Effect = "create or deploy an app that mounts it, or create its database again"
 	}
 	return k
 }

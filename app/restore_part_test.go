@@ -123,7 +123,7 @@ func TestKeptDataHasItsWayBack(t *testing.T) {
 	}
 
 	want := "failover[volume rollback] rollback[volume rollback] restore[volume restore] removal[] " +
-		"upgrade[service rollback] upgrade[service rollback] import[service dump]"
+		"version_change[service rollback] version_change[service rollback] import[service dump]"
 	if strings.Join(got, " ") != want || all[len(all)-1].At.Hour() != 2 {
 		t.Errorf("got %v", got)
 	}

@@ -104,6 +104,9 @@ type VolumeProgress struct {
 	Cell     string        `json:"cell,omitempty"`     // where a moved or restored volume is now
 	Kept     []string      `json:"kept,omitempty"`     // the new names of the volumes that a restore has replaced
 	Complete bool          `json:"complete,omitempty"` // all that was asked for is done
+
+	// Switched has the volumes that databases ran on before a restore gave them another version.
+	Switched []VolumeKey `json:"switched,omitempty"`
 }
 
 // ParseVolumeKey is the inverse of VolumeKey.String. Errors are ErrInvalid.

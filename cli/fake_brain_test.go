@@ -128,6 +128,8 @@ func startFakeBrain(t testing.TB, done func(func())) (b *fakeBrain, url, ca stri
 // noDatabases answers for a brain without managed databases. TestDatabaseResults in clustertest has the real ones.
 type noDatabases struct{ server.Databases }
 
+func (noDatabases) Server(string) *app.Database { return nil }
+
 func (noDatabases) Remember(app.App, string) error { return nil }
 
 func (noDatabases) WithBindings(a app.App) app.App { return a }

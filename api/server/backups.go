@@ -137,6 +137,23 @@ func (s *server) restoreVolume(c *gin.Context, r api.VolumeRestoreRequest) (w wo
 	return w, nil
 }
 
+// watchSwitches notes the current volumes of the managed databases among apps. switched returns those that no longer are.
+func (s *server) watchSwitches(apps []string) (switched func() []app.VolumeKey) {
+	var before []app.VolumeKey
+	for _, name := range apps {
+		if db := s.cfg.Databases.Server(name); db != nil && !slices.Contains(before, db.Key(name)) {
+			before = append(before, db.Key(name))
+		}
+	}
+
+	return func() []app.VolumeKey {
+		return slices.DeleteFunc(slices.Clone(before), func(key app.VolumeKey) bool {
+			db := s.cfg.Databases.Server(key.App)
+			return db == nil || db.Volume == key.Name
+		})
+	}
+}
+
 // useAndCheck makes sure that the volumes which a restore has filled are in use, and that their apps work.
 func (s *server) useAndCheck(ctx context.Context, keys []app.VolumeKey) error {
 	if err := s.cfg.Databases.UseVolumes(ctx, keys); err != nil {
@@ -149,6 +166,13 @@ func (s *server) useAndCheck(ctx context.Context, keys []app.VolumeKey) error {
 func (s *server) restoreAndCheck(
 	ctx context.Context, all []app.VolumeBackup, r api.VolumeRestoreRequest, check AppCheck, progress func(app.VolumeProgress),
 ) (result app.VolumeProgress, err error) {
+	var apps []string
+	for _, b := range all {
+		apps = append(apps, b.Volume.App)
+	}
+	switched := s.watchSwitches(apps)
+	defer func() { result.Switched = switched() }()
+
 	restore := func(targets map[string]app.VolumeKey) (err error) {
 		r.Targets = targets
 		result, err = s.cfg.Backups.Restore(ctx, all, r, progress)
@@ -184,12 +208,18 @@ func (s *server) undoRestore(c *gin.Context, r api.VolumeUndoRequest) (w work[ap
 		}
 
 		var keys []app.VolumeKey
+		var apps []string
 		for _, v := range s.cfg.Volumes.List() {
 			if slices.Contains(ids, v.ID) {
 				keys = append(keys, v.VolumeKey)
+				apps = append(apps, v.App)
 			}
 		}
-		return result, s.useAndCheck(ctx, keys)
+
+		switched := s.watchSwitches(apps)
+		err = s.useAndCheck(ctx, keys)
+		result.Switched = switched()
+		return result, err
 	})
 	return w, nil
 }

@@ -222,6 +222,11 @@ func cancelIfInterrupted(ctx context.Context, st *cmdutil.Streams, c *client.Cli
 			st.Info("Release %d may still be running: '%s operation show %s' follows it.", d.Number, st.Program, d.ID)
 			continue
 		}
+		if o.State == app.OperationSucceeded {
+			st.Info("The %s of %s was complete already, so it stays. '%s release show %s' has its warnings, if any.",
+				o.Kind, o.Target(), st.Program, d.ID)
+			continue
+		}
 		st.Info("The %s of %s has ended as %s. '%s release show %s' says what it has undone.", o.Kind, o.Target(), o.State, st.Program, d.ID)
 	}
 }

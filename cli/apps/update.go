@@ -387,7 +387,8 @@ func awaitEdit(ctx context.Context, st *cmdutil.Streams, b *client.Client, name 
 
 	var output strings.Builder
 	d, err := b.FollowRelease(ctx, all[i].ID, func(text string) { output.WriteString(text) })
-	if _, checks, _ := strings.Cut(output.String(), "\n"); err == nil { // the first line only names the revision
+	if err == nil {
+		_, checks, _ := strings.Cut(output.String(), "\n") // the first line only names the revision
 		apply.Relay(cmdutil.Progress{Streams: st}, checks)
 	}
 

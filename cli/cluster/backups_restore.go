@@ -142,7 +142,7 @@ func restoreBackups(
 		st.Success(strings.Join(names, "\n"), "%s restored.", what)
 	}
 
-	printUndo(st, result.Kept)
+	printUndo(st, result)
 	return nil
 }
 
@@ -174,15 +174,22 @@ func undoRestore(ctx context.Context, st *cmdutil.Streams, names []string) error
 		return fmt.Errorf("undo the restore: %w", err)
 	}
 	st.Success(strings.Join(names, "\n"), "The data of %s is back in its place.", strings.Join(names, ", "))
-	printUndo(st, result.Kept)
+	printUndo(st, result)
 	return nil
 }
 
 // printUndo says how to get back the volumes that were just replaced.
-func printUndo(st *cmdutil.Streams, kept []string) {
-	if len(kept) > 0 {
-		st.Info("The replaced data is kept as %s, with any snapshots, until you remove it.", strings.Join(kept, ", "))
-		st.Info("To undo this, run: %s volume restore --undo %s", st.Program, strings.Join(kept, " "))
+func printUndo(st *cmdutil.Streams, result app.VolumeProgress) {
+	var commands []string
+	if len(result.Kept) > 0 {
+		st.Info("The replaced data is kept as %s, with any snapshots, until you remove it.", strings.Join(result.Kept, ", "))
+		commands = append(commands, st.Program+" volume restore --undo "+strings.Join(result.Kept, " "))
+	}
+	for _, former := range result.Switched {
+		commands = append(commands, st.Program+" service rollback "+former.App+" --to "+former.Name)
+	}
+	if len(commands) > 0 {
+		st.Info("To undo this, run: %s", strings.Join(commands, " && "))
 	}
 }
 

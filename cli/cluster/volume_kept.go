@@ -47,12 +47,15 @@ func keptTable(program string, all []app.KeptData) *cmdutil.Table {
 			t.Row("", "")
 		}
 
-		origin := "the " + string(k.Origin) + " of " + k.From
+		origin := "the " + strings.ReplaceAll(string(k.Origin), "_", " ") + " of " + k.From
 		if !k.At.IsZero() {
 			origin += ", at " + cmdutil.LocalTime(k.At)
 		}
 		t.Row("Data", cmdutil.Styled(k.Name, cmdutil.Bold))
 		t.Row("Left by", origin)
+		if k.Image != "" {
+			t.Row("Image", k.Image)
+		}
 		if k.Bytes > 0 {
 			t.Row("Size", human.Size(k.Bytes))
 		}

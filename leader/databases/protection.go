@@ -84,7 +84,8 @@ func (m *Manager) confirmChange(ctx context.Context, name string, step func(stri
 
 	op := operations.FromContext(ctx)
 	if s.status.ServerState() == "ready" && ctx.Err() == nil {
-		if err := m.checkLogin(operations.ForUndo(ctx), s); err != nil {
+		uncancelled := app.WithPrincipal(operations.ForUndo(ctx), app.PrincipalFromContext(ctx))
+		if err := m.checkLogin(uncancelled, s); err != nil {
 			return app.WithRemedies(app.Conflict("%s runs %s, but refuses the login in its URL: %v", name, s.Versions[0].Image, err),
 				app.NewRemedy("gives it a new one", "service", "password", name))
 		}

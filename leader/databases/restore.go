@@ -228,18 +228,44 @@ func (m *Manager) createFrom(ctx context.Context, b app.VolumeBackup, to version
 
 // UseVolumes implements server.Databases.
 func (m *Manager) UseVolumes(ctx context.Context, keys []app.VolumeKey) error {
-	op := operations.FromContext(ctx)
 	for _, key := range keys {
-		isOfSameDatabase := func(other app.VolumeKey) bool { return other.App == key.App && other != key }
-		if m.VolumeRole(key) != app.VolumeRoleKept || m.Server(key.App) == nil || slices.ContainsFunc(keys, isOfSameDatabase) {
-			continue
-		}
-
-		if err := m.RollBack(operations.ForUndo(ctx), key.App, key.Name, op.SetStep); err != nil {
+		if err := m.useVolume(operations.ForUndo(ctx), key, keys); err != nil {
 			return err
 		}
-		op.Printf("%s now runs the version that has written this data. Its former data is kept, and 'ltc service rollback %[1]s' returns to it.",
-			key.App)
+	}
+	return nil
+}
+
+// useVolume switches a database to one of the restored volumes, if that is kept data, and the only one of that database.
+func (m *Manager) useVolume(ctx context.Context, key app.VolumeKey, restored []app.VolumeKey) error {
+	isOfSameDatabase := func(other app.VolumeKey) bool { return other.App == key.App && other != key }
+	if m.VolumeRole(key) != app.VolumeRoleKept || m.Server(key.App) == nil || slices.ContainsFunc(restored, isOfSameDatabase) {
+		return nil
+	}
+
+	op := operations.FromContext(ctx)
+	if err := m.RollBack(ctx, key.App, key.Name, op.SetStep); err != nil {
+		return err
+	}
+	op.Printf("%s now runs the version that has written this data. Its former data is kept, and 'ltc service rollback %[1]s' returns to it.",
+		key.App)
+	return nil
+}
+
+// ResumeRestore is UseVolumes for a restore that was interrupted. That has lost the settings with which it would have created a
+// database, so the error is an ErrConflict if one is missing.
+func (m *Manager) ResumeRestore(ctx context.Context, keys []app.VolumeKey) error {
+	for _, key := range keys {
+		rec, _ := m.records.Get(key.App)
+		isOfDatabase := slices.ContainsFunc(rec.Versions, func(v version) bool { return v.Volume == key.Name })
+		if isOfDatabase && m.Server(key.App) == nil {
+			return app.Conflict("the backup is restored as %s, but its database wasn't created: run the command again", key)
+		}
+
+		ctx := app.WithPrincipal(ctx, app.ProjectPrincipal(app.ProjectOf(key.App))) // the user's rights were checked at the start
+		if err := m.useVolume(ctx, key, keys); err != nil {
+			return err
+		}
 	}
 	return nil
 }

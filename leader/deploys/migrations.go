@@ -73,7 +73,8 @@ func (r *Runner) jobsOf(rec record, j journal) map[string]bool {
 	jobs := map[string]bool{}
 	for _, e := range j.apps() {
 		now := r.read("", e.subject)
-		if a := cmp.Or(now.App, e.Before.App); a != nil && a.Compose && (e.Before.Finished || slices.Contains(rec.Migrations, e.Name) || r.isMigration(e.Name)) {
+		isJob := e.Before.Finished || slices.Contains(rec.Migrations, e.Name) || r.isMigration(e.Name)
+		if a := cmp.Or(now.App, e.Before.App); a != nil && a.Compose && isJob {
 			jobs[e.Name] = now.Running
 		}
 	}
@@ -208,8 +209,8 @@ func (r *Runner) retire(rec record, name string) error {
 func (r *Runner) CheckJobs(project string, apps ...string) error {
 	for _, job := range r.leftJobs(project) {
 		if name := job.rejected.Name; slices.Contains(apps, name) && r.read("", subject{ofApp, name}).Running {
-			return app.WithRemedies(app.Conflict("%s of release %d, which was undone, is still running, and has to end first", name, job.release.Number),
-				app.NewRemedy("stops it halfway", "stop", name))
+			err := app.Conflict("%s of release %d, which was undone, is still running, and has to end first", name, job.release.Number)
+			return app.WithRemedies(err, app.NewRemedy("stops it halfway", "stop", name))
 		}
 	}
 	return nil

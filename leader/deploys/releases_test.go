@@ -74,6 +74,25 @@ func TestPlanReversal(t *testing.T) {
 	}
 }
 
+func TestANewJobNeverStaysWithASuccessor(t *testing.T) {
+	j := journal{
+		changeOf("old", version("old", withVolume), nil),
+		changeOf("job", nil, version("new")),
+		changeOf("new", nil, version("new", withVolume)),
+	}
+	appNow := func(name string) *app.App { return j[j.index(subject{ofApp, name})].After.App }
+
+	for _, isRunning := range []bool{false, true} {
+		plans := planUndo(j, appNow, map[string]bool{"job": isRunning}, true, nil)
+		if successor := plans[0]; successor.remove || !successor.isSuccessor {
+			t.Errorf("the app with the data doesn't stay: %+v", successor)
+		}
+		if job := plans[1]; job.remove == isRunning || job.isRunningJob != isRunning || job.isSuccessor {
+			t.Errorf("running %t: the job is removed neither now nor when it has ended: %+v", isRunning, job)
+		}
+	}
+}
+
 func TestWhenNewAppsStay(t *testing.T) {
 	database := version("old", withVolume)
 	migration := changeOf("old", version("old"), version("new"))
@@ -86,7 +105,8 @@ func TestWhenNewAppsStay(t *testing.T) {
 		"beside an update":      {changeOf("old", version("old"), version("new")), "remove, back settings", "remove, back settings"},
 		"beside a new app":      {changeOf("old", nil, version("new")), ", ", "remove, remove"},
 		"beside a migration":    {migration, ", kept", "remove, kept"},
-		"after a removed owner": {changeOf("old", database, nil), ", ", ", "},
+		"after a renaming":      {changeOf("old", database, nil), "remove, recreate", "remove, recreate"},
+		"after an older owner":  {changeOf("old", version("older", withVolume), nil), ", ", ", "},
 		"after a stopped owner": {changeOf("old", database, version("old", withVolume, stopped)), ", settings", "remove, settings start"},
 	} {
 		j := journal{tt.other, changeOf("new", nil, database)}

@@ -238,6 +238,10 @@ func (p *rollback) planApps(apps []app.App, later journal, read func(subject) st
 		}
 
 		isJob := isOneShot(then, apps) || (now.Done && later.foundFinished(s))
+		if now.App != nil && now.App.Stopped && !then.Stopped && !isJob {
+			p.notes = append(p.notes, fmt.Sprintf("%s stays stopped: 'ltc start %[1]s' starts it.", then.Name))
+		}
+
 		switch {
 		case now.App != nil && len(appdiff.Diff(*now.App, want)) == 0:
 		case now.App != nil && now.App.ApplySet != then.ApplySet:

@@ -213,6 +213,8 @@ func (r *Runner) undoApp(ctx context.Context, l *runningRelease, p reversal) err
 		l.printf("%s goes back to revision %d, without being run.", p.Name, p.Before.App.Revision)
 	case p.rollBack:
 		l.printf("%s goes back to revision %d.", p.Name, p.Before.App.Revision)
+	case p.isSuccessor:
+		l.printf("warning: %s stays, because it may have taken over from an app that stays removed; 'ltc remove %[1]s' removes it", p.Name)
 	case p.isRunningJob: // awaitMigrations says what happens
 	case p.kept != "" && !isExpected:
 		l.printf("warning: %s stays at revision %d, because %s; 'ltc rollback %[1]s %[4]d' goes back",

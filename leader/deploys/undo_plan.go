@@ -39,6 +39,7 @@ type reversal struct {
 	kept     string // why the app stays at its new revision
 
 	isRunningJob bool // it only goes back when it has ended
+	isSuccessor  bool // it's new, and stays because it may be all that is left of an app that can't be recreated
 }
 
 // planReversal decides about one app, without regard to the others.
@@ -60,7 +61,6 @@ func planReversal(e entry, now *app.App, isLocal, isIdleJob bool) reversal {
 	}
 
 	wasResting := before.Stopped && !e.Before.Done && !isLocal
-	hasForeignImage := now.PinnedImage() != before.PinnedImage() && !strings.HasPrefix(now.Image, app.ClusterImagePrefix)
 	p.start = now.Stopped && written.Stopped && !before.Stopped && !e.Before.Done
 
 	switch {
@@ -76,7 +76,7 @@ func planReversal(e entry, now *app.App, isLocal, isIdleJob bool) reversal {
 		p.kept = "its former version wasn't running"
 	case e.Before.Failing && isLocal: // the user is repairing it
 		p.kept = "its former version was failing, too"
-	case now.WritesData() && hasForeignImage && !isRollingOut(*now): // such as a database, which has upgraded its files
+	case now.WritesData() && mayHaveUpgraded(*now, *before) && !isRollingOut(*now): // such as a database, which has upgraded its files
 		p.kept = "its new image has run, and may have changed the data in its volumes"
 	default:
 		p.rollBack = true
@@ -121,11 +121,14 @@ func planUndo(
 	}
 
 	// A new app may be all that is left of a renamed one. And as with Docker, a local command leaves its new containers
-	// to be looked at, unless they would run beside the old version of another service.
+	// to be looked at, unless they would run beside the old version of another service. A job would run again, so it never stays.
 	keepsNewApps := hasLostApp || (isLocal && (!goesBack || hasStoppedWriter))
 	for i := range plans {
 		p := &plans[i]
-		p.remove = p.remove && !keepsNewApps
+		isRunning, isJob := jobs[p.Name]
+		stays := keepsNewApps && (!isJob || isRunning)
+		p.isSuccessor = p.remove && hasLostApp && !isJob
+		p.remove = p.remove && !stays
 
 		mayHaveItsData := func(other reversal) bool { return other.Name != p.Name && other.now != nil && other.now.WritesData() }
 		if isLocal && p.start { // the client knows its handovers, and has started what is safe to start
@@ -135,13 +138,18 @@ func planUndo(
 	return plans
 }
 
-// hasOwnData reports whether a removed app would find its data as it has left it: that is in named volumes or directories, which no other
-// app of the release has taken over.
+// mayHaveUpgraded reports whether the image of next may have made data unreadable for an earlier app, as a database's newer version does.
+func mayHaveUpgraded(next, earlier app.App) bool {
+	return next.PinnedImage() != earlier.PinnedImage() && !strings.HasPrefix(next.Image, app.ClusterImagePrefix)
+}
+
+// hasOwnData reports whether a removed app could use its data again: that is in named volumes or directories, and the app that has taken
+// them over, if any, is a new one that can't have upgraded them.
 func hasOwnData(removed app.App, j journal, appNow func(name string) *app.App) bool {
 	isAnonymous := func(d app.Data) bool { return d.Kind == app.DataVolume && d.Volume.IsAnonymous() }
 	hasTakenOver := func(e entry) bool {
 		other := appNow(e.Name)
-		if other == nil {
+		if other == nil || e.written(state{App: other}).App == nil {
 			return false
 		}
 		_, shares := other.CommonData(&removed)
@@ -149,7 +157,8 @@ func hasOwnData(removed app.App, j journal, appNow func(name string) *app.App) b
 			_, sharedBefore := before.CommonData(&removed)
 			return !sharedBefore
 		}
-		return shares
+		isAsWritten := other.Spec.Equal(e.written(state{App: other}).App.Spec) // otherwise it stays
+		return shares && (mayHaveUpgraded(*other, removed) || !isAsWritten)
 	}
 	return !slices.ContainsFunc(removed.WrittenData(0), isAnonymous) && !slices.ContainsFunc(j.apps(), hasTakenOver)
 }

@@ -19,6 +19,7 @@ const (
 	databaseLimit  = 15 * time.Minute // it may have to replay its log
 	steadyTime     = 2 * time.Second  // for which an app must have been ready, unless it has passed a health check at its first attempt
 	placementGrace = 5 * time.Second
+	copyLimit      = time.Minute // for the copies of all volumes
 )
 
 // A Checker checks restores. Both fields are required.
@@ -57,7 +58,42 @@ func (c Checker) Check(ctx context.Context, restored []app.VolumeKey) error {
 			op.Printf("%s", finding)
 		}
 	}
+
+	if len(failures) == 0 {
+		c.awaitCopies(ctx, restored)
+	}
 	return errors.Join(failures...)
+}
+
+// awaitCopies gives the copies of restored volumes some time to get the data, and names the volumes that can't fail over yet.
+func (c Checker) awaitCopies(ctx context.Context, restored []app.VolumeKey) {
+	op := operations.FromContext(ctx)
+	ctx, cancel := context.WithTimeout(ctx, copyLimit)
+	defer cancel()
+
+	uncopied := withoutCopy(c.Scheduler.Volumes().List(), restored)
+	hasCopyCell := func(v app.VolumeStatus) bool { return len(v.CopyStatus) > 0 }
+	if slices.ContainsFunc(uncopied, hasCopyCell) {
+		op.SetStep("Waiting until the copies on other cells have the data")
+	}
+	for slices.ContainsFunc(uncopied, hasCopyCell) && backoff.Sleep(ctx, 200*time.Millisecond) {
+		uncopied = withoutCopy(c.Scheduler.Volumes().List(), restored)
+	}
+
+	for _, v := range uncopied {
+		op.Printf("warning: no copy of %s has the restored data yet, so it can't fail over: 'ltc volumes' shows when one has", v.VolumeKey)
+	}
+}
+
+// withoutCopy returns the restored volumes that are in use and should have copies, but have no complete one.
+func withoutCopy(all []app.VolumeStatus, restored []app.VolumeKey) (uncopied []app.VolumeStatus) {
+	for _, v := range all {
+		isInUse := v.IsCurrent() && !v.Removing && slices.Contains(restored, v.VolumeKey)
+		if isInUse && v.Policy.Copies > 0 && len(v.CompleteCopies()) == 0 {
+			uncopied = append(uncopied, v)
+		}
+	}
+	return uncopied
 }
 
 func (c Checker) checkApp(ctx context.Context, name string) (finding string, err error) {

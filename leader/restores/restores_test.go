@@ -42,3 +42,25 @@ func TestJudge(t *testing.T) {
 		}
 	}
 }
+
+func TestWithoutCopy(t *testing.T) {
+	key := app.VolumeKey{App: "db.shop", Name: "data"}
+	for name, tt := range map[string]struct {
+		edit func(*app.VolumeStatus)
+		want int
+	}{
+		"its copy is empty":    {func(*app.VolumeStatus) {}, 1},
+		"its copy is complete": {func(v *app.VolumeStatus) { v.CopyStatus[0].CurrentAt = time.Now() }, 0},
+		"it asks for none":     {func(v *app.VolumeStatus) { v.Policy.Copies = 0 }, 0},
+		"it's kept data":       {func(v *app.VolumeStatus) { v.Role = app.VolumeRoleKept }, 0},
+		"it wasn't restored":   {func(v *app.VolumeStatus) { v.Name = "other" }, 0},
+	} {
+		v := app.VolumeStatus{CopyStatus: []app.CopyStatus{{Cell: "b"}}}
+		v.VolumeKey = key
+		v.Policy.Copies = 1
+		tt.edit(&v)
+		if got := withoutCopy([]app.VolumeStatus{v}, []app.VolumeKey{key}); len(got) != tt.want {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+}

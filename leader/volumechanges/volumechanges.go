@@ -26,6 +26,8 @@ type Goal struct {
 
 	IsNew    bool   `json:"new,omitempty"`      // the operation makes the volume, which is a spare until it is recorded
 	Original string `json:"original,omitempty"` // the ID of the volume that a new one is a copy of, if there may be no backup
+
+	NeedsCheck bool `json:"needs_check,omitempty"` // a restore is only done when the volume is in use, and its apps work on it
 }
 
 var recovery = operations.Recovery[[]Goal]{Kinds: []app.OperationKind{
@@ -35,16 +37,20 @@ var recovery = operations.Recovery[[]Goal]{Kinds: []app.OperationKind{
 // Expect stores the goals of the operation of ctx, if there is one. Work calls it before it makes or changes the volumes.
 func Expect(ctx context.Context, goals ...Goal) { recovery.Checkpoint(ctx, goals) }
 
-// Register lets r settle the operations that have called Expect.
-func Register(r *operations.Runner, controller *volumes.Controller) {
-	recovery.Register(r, func(ctx context.Context, _ app.Operation, goals []Goal) error {
+// Register lets r settle the operations that have called Expect. finishRestore puts restored volumes to use, and checks their apps. It may
+// get the same volumes again.
+func Register(r *operations.Runner, controller *volumes.Controller, finishRestore func(context.Context, []app.VolumeKey) error) {
+	recovery.Register(r, func(ctx context.Context, o app.Operation, goals []Goal) error {
 		ctx = app.WithPrincipal(operations.ForUndo(ctx), app.System())
-		if v := judge(goals, controller.List(), nil); len(v.reached) == len(goals) {
-			return nil
+		v := judge(goals, controller.List(), nil)
+		if len(v.reached) < len(goals) {
+			heard := awaitReports(ctx, controller, cellsOf(goals, controller.List()))
+			v = judge(goals, controller.List(), heard)
 		}
 
-		heard := awaitReports(ctx, controller, cellsOf(goals, controller.List()))
-		v := judge(goals, controller.List(), heard)
+		if len(v.reached) == len(goals) && o.Kind == app.OperationRestore {
+			return finishRestore(ctx, v.unchecked)
+		}
 		if len(v.reached) == len(goals) {
 			return nil
 		}
@@ -83,8 +89,9 @@ func cellsOf(goals []Goal, all []app.VolumeStatus) (cells []string) {
 
 // A verdict says what has become of an operation's goals.
 type verdict struct {
-	reached []string // the names of the volumes
-	unheard []string // the cells that may have a new volume
+	reached   []string        // the names of the volumes
+	unchecked []app.VolumeKey // those of them with NeedsCheck
+	unheard   []string        // the cells that may have a new volume
 
 	// These are the spares that the operation has made.
 	discard []app.VolumeStatus
@@ -105,6 +112,9 @@ func judge(goals []Goal, all []app.VolumeStatus, heard []string) (v verdict) {
 	for _, g := range goals {
 		if i := slices.IndexFunc(all, g.isReachedBy); i >= 0 {
 			v.reached = append(v.reached, all[i].VolumeKey.String())
+			if g.NeedsCheck {
+				v.unchecked = append(v.unchecked, all[i].VolumeKey)
+			}
 			continue
 		}
 

@@ -64,7 +64,7 @@ func (b *Backups) restore(
 
 	var goals []volumechanges.Goal
 	for _, v := range all {
-		goals = append(goals, volumechanges.Goal{ID: v.ID, Cell: v.Cell, IsNew: true})
+		goals = append(goals, volumechanges.Goal{ID: v.ID, Cell: v.Cell, IsNew: true, NeedsCheck: !req.OnlyLost})
 	}
 	volumechanges.Expect(ctx, goals...)
 

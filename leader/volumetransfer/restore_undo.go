@@ -31,7 +31,7 @@ func (b *Backups) UndoRestore(ctx context.Context, ids []string) (app.VolumeProg
 		}
 	}
 
-	volumechanges.Expect(ctx, volumechanges.Goal{ID: swaps[0].Kept.ID, Key: swaps[0].Kept.Replaced.Volume})
+	volumechanges.Expect(ctx, volumechanges.Goal{ID: swaps[0].Kept.ID, Key: swaps[0].Kept.Replaced.Volume, NeedsCheck: true})
 	release, err := b.holdAll(ctx, both, "is being restored")
 	if err != nil {
 		return app.VolumeProgress{}, err

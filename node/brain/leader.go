@@ -35,7 +35,6 @@ import (
 	"lattice/leader/previews"
 	"lattice/leader/push"
 	"lattice/leader/repositories"
-	"lattice/leader/restores"
 	"lattice/leader/volumechanges"
 	"lattice/leader/volumesnapshots"
 	"lattice/leader/volumetransfer"
@@ -208,7 +207,7 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 	if err != nil {
 		return nil, err
 	}
-	volumechanges.Register(l.operations, l.sched.Volumes())
+	volumechanges.Register(l.operations, l.sched.Volumes(), l.finishRestore)
 	l.snapshots = volumesnapshots.New(l.sched, l.broker, l.operations, l.journal.Emit, log.With("part", "snapshots"))
 	l.volumes = volumetransfer.New(l.sched, l.broker, l.snapshots)
 	if err = l.openBackups(); err != nil {
@@ -449,7 +448,7 @@ func (l *leader) serveAPI(ctx context.Context) error {
 		ForkIndex:       l.directory.Forks,
 		Previews:        l.previews,
 		Drills:          l.drills,
-		CheckRestored:   restores.Checker{Scheduler: l.sched, CheckLogin: l.databases.CheckLogin}.Check,
+		CheckRestored:   l.checkRestored,
 		OnWrongPassword: l.noteWrongPassword,
 		Operations:      l.operations,
 	}))

@@ -9,6 +9,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/leader/restores"
 	"lattice/leader/volumetransfer"
 	"lattice/node/replica/backup"
 	"lattice/store/volumebackup"
@@ -75,4 +76,16 @@ func (l *leader) checkVolumeBackups() []app.Finding {
 			l.backups.Status().Location),
 		Fix: "move them to S3, SFTP or a network file system with 'ltc volume backups location LOCATION'",
 	}}
+}
+
+func (l *leader) checkRestored(ctx context.Context, keys []app.VolumeKey) error {
+	return restores.Checker{Scheduler: l.sched, CheckLogin: l.databases.CheckLogin}.Check(ctx, keys)
+}
+
+// finishRestore does the last steps of a restore whose leader has stopped.
+func (l *leader) finishRestore(ctx context.Context, keys []app.VolumeKey) error {
+	if err := l.databases.ResumeRestore(ctx, keys); err != nil {
+		return err
+	}
+	return l.checkRestored(ctx, keys)
 }

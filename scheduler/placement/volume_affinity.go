@@ -234,7 +234,8 @@ func (p *Planner) volumeCellGone(volume app.VolumeKey, cell string) rejection {
 	case note.FailingOver:
 		next = "it's failing over to a copy"
 	case note.Copied:
-		next = fmt.Sprintf("it waits until the cell is back; 'ltc volume failover %s' says how much is lost, and starts it on a copy", volume)
+		next = fmt.Sprintf("it waits until the cell is back; if a copy is complete, 'ltc volume failover %s' says how much is lost, "+
+			"and starts it there", volume)
 	}
 	return reject(app.CauseVolume, fmt.Sprintf("its volume %s is on cell %s, which is gone: %s", volume, cell, next)).by(app.ObstacleOwnCell)
 }

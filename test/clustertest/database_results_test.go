@@ -24,6 +24,7 @@ func TestDatabaseResults(t *testing.T) {
 		"roles":               (*databaseCluster).testUpgradeLeavesKeptData,
 		"restore":             (*databaseCluster).testBackupBringsItsVersion,
 		"restore removed one": (*databaseCluster).testBackupBringsTheDatabase,
+		"restore interrupted": (*databaseCluster).testInterruptedRestore,
 		"refresh":             (*databaseCluster).testForkFollowsAnUpgrade,
 	} {
 		runVirtual(t, name, func(t *testing.T) {
@@ -208,12 +209,44 @@ func (c *databaseCluster) testBackupBringsItsVersion() {
 	must(c.UpgradeDatabase(ctx, "db.shop", "18", ignoreStep))(c.t)
 	c.write("newest rows")
 
-	must(c.RestoreVolume(ctx, saved.Name, api.VolumeRestoreRequest{}, ignoreProgress))(c.t)
+	result := must(c.RestoreVolume(ctx, saved.Name, api.VolumeRestoreRequest{}, ignoreProgress))(c.t)
+	if want := []app.VolumeKey{{App: "db.shop", Name: "data-2"}}; !slices.Equal(result.Switched, want) {
+		c.t.Errorf("the way back is %v, want %v", result.Switched, want)
+	}
 	c.expect("17, old rows, data data-2 data-3")
 	must(c.RollBackDatabase(ctx, "db.shop", ignoreStep))(c.t)
 	c.expect("18, newest rows, data data-2 data-3")
 	must(c.RollBackDatabaseTo(ctx, "db.shop", "data", ignoreStep))(c.t)
 	c.expect("17, later rows, data data-2 data-3")
+}
+
+// testInterruptedRestore cuts the power when the data of two databases has arrived, and only the first is switching its version.
+func (c *databaseCluster) testInterruptedRestore() {
+	ctx := c.t.Context()
+	saved := c.backUp()
+	c.create("first.shop")
+	first := must(c.BackUpVolume(ctx, findVolume(c.t, c.Cluster, "first.shop/data/0").ID, api.VolumeBackupRequest{}, ignoreProgress))(c.t)
+	must(c.UpgradeDatabase(ctx, "first.shop", "18", ignoreStep))(c.t)
+	must(c.UpgradeDatabase(ctx, "db.shop", "18", ignoreStep))(c.t)
+
+	go c.RestoreVolume(ctx, first.Name, api.VolumeRestoreRequest{With: []string{saved.Name}}, ignoreProgress) // the power cut ends it
+	for !strings.Contains(c.roles(), "data-3=") {
+		time.Sleep(time.Millisecond)
+	}
+	c.Brain.PowerOff()
+	c.Brain.Start()
+	time.Sleep(5 * time.Minute)
+
+	for _, o := range must(c.Operations(ctx))(c.t) {
+		if o.State != app.OperationSucceeded {
+			c.t.Errorf("%s is %s: %s", o, o.State, o.Error)
+		}
+	}
+	for _, name := range []string{"first.shop", "db.shop"} {
+		if got := c.waitReady(name).Server.DatabaseVersion; got.Major != "17" || got.Volume != "data-3" {
+			c.t.Errorf("%s runs %+v, not the restored data", name, got)
+		}
+	}
 }
 
 func (c *databaseCluster) testBackupBringsTheDatabase() {

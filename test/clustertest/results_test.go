@@ -55,6 +55,7 @@ func TestReleasesAreChecked(t *testing.T) {
 		"full pool":           (*checkedShop).testLoadForcesNoRollback,
 		"cancelled check":     (*checkedShop).testCancelledCheckUndoes,
 		"removed service":     (*checkedShop).testRemovedServiceComesBack,
+		"renamed writer":      (*checkedShop).testRenamedWriterGoesBack,
 		"edit":                (*checkedShop).testBrokenEditGoesBack,
 		"removal":             (*checkedShop).testRemovalEndsAlerts,
 	} {
@@ -246,22 +247,47 @@ func (c *checkedShop) testCancelledCheckUndoes() {
 	c.expect(200, "200 502")
 }
 
+// failPruning deploys the file with a broken page, and removes the services that it no longer has.
+func (c *checkedShop) failPruning() {
+	files := must(source.Load(c.t.Context(), source.Source{Dir: c.dir, Host: "laptop", Env: map[string]string{"V": "500"}}))(c.t)
+	e := &apply.Env{Brain: c.Client, Progress: apply.Silent{}, Force: true}
+	if _, err := execute.New(e).Run(c.t.Context(), must(prepare.Files(c.t.Context(), e, files, plan.Options{Prune: true}))(c.t)); err == nil {
+		c.t.Fatal("it has succeeded")
+	}
+}
+
 func (c *checkedShop) testRemovedServiceComesBack() {
 	write := func(text string) { check(c.t, os.WriteFile(filepath.Join(c.dir, "compose.yaml"), []byte(text), 0o600)) }
 	write(checkedShopFile + "  api: {image: cluster/shop/web, command: [serve], volumes: ['data:/data']}\nvolumes: {data: {}}\n")
 	check(c.t, c.up("200"))
 
 	write(strings.ReplaceAll(checkedShopFile, "migrate:", "renamed:"))
-	files := must(source.Load(c.t.Context(), source.Source{Dir: c.dir, Host: "laptop", Env: map[string]string{"V": "500"}}))(c.t)
-	e := &apply.Env{Brain: c.Client, Progress: apply.Silent{}, Force: true}
-	if _, err := execute.New(e).Run(c.t.Context(), must(prepare.Files(c.t.Context(), e, files, plan.Options{Prune: true}))(c.t)); err == nil {
-		c.t.Fatal("it has succeeded")
-	}
-
+	c.failPruning()
 	c.Wait("the removed service runs again", func() bool {
 		return slices.ContainsFunc(c.Status("api.shop").Instances, app.Instance.Accepting)
 	})
 	c.expect(200, "200 200 500")
+	c.stopAndStart()
+	c.expect(200, "200 200 500 200")
+}
+
+func (c *checkedShop) testRenamedWriterGoesBack() {
+	write := func(text, writer string) {
+		text += "  " + writer + ": {image: cluster/shop/web, command: [serve], volumes: ['data:/data']}\nvolumes: {data: {}}\n"
+		check(c.t, os.WriteFile(filepath.Join(c.dir, "compose.yaml"), []byte(text), 0o600))
+	}
+	write(checkedShopFile, "worker")
+	check(c.t, c.up("200"))
+
+	write(strings.ReplaceAll(checkedShopFile, "migrate:", "renamed:"), "worker2")
+	c.failPruning()
+	if got := strings.Join(appNames(c.t, c.Cluster), " "); got != "migrate.shop web.shop worker.shop" {
+		c.t.Errorf("got the apps %s", got)
+	}
+
+	c.Wait("the former service runs again", func() bool {
+		return slices.ContainsFunc(c.Status("worker.shop").Instances, app.Instance.Accepting)
+	})
 	c.stopAndStart()
 	c.expect(200, "200 200 500 200")
 }

@@ -16,7 +16,10 @@ const Row = ({ k }) =>
   html`<tr>
     <td class="wrap">
       <b>${k.name}</b>
-      <div class="muted small">Left by the ${k.origin} of ${k.from}${k.at && `, ${moment(k.at)}`}</div>
+      <div class="muted small">
+        Left by the ${k.origin.replace('_', ' ')} of
+        ${k.from}${k.at && `, ${moment(k.at)}`}${k.image && `, with the data of ${k.image}`}
+      </div>
       <details class="small">
         <summary>Get it back, or delete it</summary>
         <div class="stack">
