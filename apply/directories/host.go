@@ -32,8 +32,7 @@ func (b *binder) placeHostPaths() error {
 		i := slices.IndexFunc(converted, func(c app.Conversion) bool { return app.IsWithin(m.Path, c.Name) })
 		switch mode := b.Source.Directories; {
 		case i >= 0 && mode == source.MountDirectories:
-			c := converted[i]
-			b.block(blockedMount{name: c.Name, volume: apply.FindVolume(b.state.Volumes, c.Volume), path: c.Name, cell: c.Cell})
+			b.blockHostMount(converted[i])
 		case i >= 0:
 			b.note("the services see the volume %s in place of %s", converted[i].Volume, converted[i].Name)
 		case mode == source.VolumeDirectories && m.Writable() && m.app.Compose:

@@ -59,8 +59,17 @@ func TestAConvertedHostPathIsOnlyMountedWithoutItsVolume(t *testing.T) {
 	b.state.Projects = []app.Project{{Name: "shop", Directories: app.RecordDirectories(nil, &app.App{}, &a)}}
 	b.state.Volumes = []app.VolumeStatus{{StoredVolume: stored.MountedAs(v)}}
 	refusal, _ := errors.AsType[*apply.Failure](b.place())
-	if refusal == nil || !slices.Contains(refusal.Details, "ltc volume export db.shop /srv/db.exported") {
-		t.Errorf("with the volume: got %+v, want a refusal that names an export", refusal)
+	if refusal == nil || !slices.Contains(refusal.Details, "ltc volume export db.shop db.exported") {
+		t.Errorf("on another machine: got %+v, want a refusal that names an export", refusal)
+	}
+
+	b.blocked = nil
+	b.cell = &localCell{Cell: app.Cell{ID: "a"}}
+	b.blockHostMount(app.Conversion{Name: "/srv/db", Cell: "a", Volume: stored.VolumeKey})
+	refusal, _ = errors.AsType[*apply.Failure](b.checkBlocked())
+	b.cell = nil
+	if refusal == nil || !slices.Contains(refusal.Details, "mv /srv/db.exported /srv/db") {
+		t.Errorf("on the cell's machine: got %+v, want a refusal that puts the export in place", refusal)
 	}
 
 	b.blocked = nil

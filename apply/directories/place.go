@@ -68,7 +68,7 @@ func Place(ctx context.Context, e *apply.Env, f *source.Files, state apply.State
 
 	chooser := conversionChooser{e, preview, map[string]int64{}}
 	b := binder{Files: f, state: state, choose: func(c Conversion) (bool, error) { return chooser.choose(ctx, c) }}
-	if f.Source.Directories != "" && len(f.Deferred) > 0 {
+	if mode := f.Source.Directories; mode == source.MountDirectories || (mode != "" && len(f.Deferred) > 0) {
 		if b.cell, err = findLocalCell(ctx, e); err != nil {
 			return Layout{}, err
 		}

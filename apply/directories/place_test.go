@@ -84,6 +84,8 @@ func TestTheWayBackKeepsWhatIsThere(t *testing.T) {
 		"a missing one": {blockedMount{missing: true}, export + "mv /data.exported /data"},
 		"a file":        {blockedMount{file: "in/data"}, export + "mv /data /data.old2; mv /data.exported/in/data /data"},
 		"the project":   {blockedMount{byHand: true}, export + "# copy what the services have written from /data.exported into /data"},
+		"on another machine": {blockedMount{cell: "b"},
+			"ltc volume export data.shop data.exported; # copy what is in data.exported to the machine of cell b, in place of /data"},
 	} {
 		c.mount.path = dir + "/data"
 		c.mount.volume.VolumeKey = app.VolumeKey{Project: "shop", Name: "data"}

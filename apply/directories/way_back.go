@@ -42,6 +42,15 @@ func (b *binder) blockMount(d, holder *directory) {
 	b.block(m)
 }
 
+// blockHostMount records that a host path can't be mounted, because its data is in a volume.
+func (b *binder) blockHostMount(c app.Conversion) {
+	m := blockedMount{name: c.Name, volume: apply.FindVolume(b.state.Volumes, c.Volume), path: c.Name}
+	if isHere := b.cell != nil && b.cell.ID == c.Cell; !isHere {
+		m.cell = c.Cell
+	}
+	b.block(m)
+}
+
 // block adds m, unless its volume is known already.
 func (b *binder) block(m blockedMount) {
 	if !slices.ContainsFunc(b.blocked, func(o blockedMount) bool { return o.volume.ID == m.volume.ID }) {
@@ -73,7 +82,7 @@ func (b *binder) checkBlocked() error {
 		Kind:    apply.BadInput,
 		Err:     fmt.Errorf("nothing was changed, because %s, and Lattice moves no data into directories", strings.Join(places, ", ")),
 		Details: steps,
-		Hint: "to export the files and mount them, run the commands above one by one, and then this one again; " +
+		Hint: "to export the files and mount them, follow the steps above one by one, and then run this command again; " +
 			"only root can keep the files' owners, and the last command also deletes the snapshots",
 	}
 }
@@ -81,11 +90,16 @@ func (b *binder) checkBlocked() error {
 // exportCommands returns the shell commands that put the files of the volume at m.path, and keep what is there now.
 func (m blockedMount) exportCommands() (commands []string) {
 	place := apply.ShellWord(m.path)
+	if m.cell != "" { // a mv on this machine would leave the services with the outdated files over there
+		exported := apply.ShellWord(unusedPath(path.Base(m.path) + ".exported"))
+		return []string{
+			fmt.Sprintf("ltc volume export %s %s", m.volume.VolumeKey, exported),
+			fmt.Sprintf("# copy what is in %s to the machine of cell %s, in place of %s", exported, m.cell, place),
+		}
+	}
+
 	exported := unusedPath(m.path + ".exported")
 	commands = []string{fmt.Sprintf("ltc volume export %s %s", m.volume.VolumeKey, apply.ShellWord(exported))}
-	if m.cell != "" {
-		commands = slices.Insert(commands, 0, fmt.Sprintf("# %s is on the machine of cell %s", place, m.cell))
-	}
 	if m.byHand {
 		return append(commands, fmt.Sprintf("# copy what the services have written from %s into %s", apply.ShellWord(exported), place))
 	}

@@ -78,8 +78,15 @@ func TestGitPush(t *testing.T) {
 		echo 'exec /bin/busybox httpd -f -p 8080 -h /workspace' >app.sh; printf packed >index.html
 		echo 'io.buildpacks = {builder = "cluster/default/packs:1", build.env = [{name = "GREETING", value = "hi"}]}' >project.toml
 		git add .; git commit -qm Buildpacks; git push lattice main`)
-	if err != nil || !strings.Contains(out, "greeting is hi") {
+	if err != nil || strings.Contains(out, "greeting is") {
 		t.Fatalf("buildpacks: %v\n%s", err, out)
+	}
+	answers("packed")
+
+	// Only a build that fails shows its output.
+	out, _ = sh("touch fail; git add .; git commit -qm Broken; git push lattice main")
+	if !strings.Contains(out, "greeting is hi") || !strings.Contains(out, "this is the cause") {
+		t.Errorf("a failed build:\n%s", out)
 	}
 	answers("packed")
 }
