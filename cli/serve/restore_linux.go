@@ -302,7 +302,7 @@ func (r *restoreCmd) useNewerBackups(ctx context.Context, c *client.Client, volu
 	return errors.Join(failures...)
 }
 
-// awaitApps waits while apps are starting, and names those that don't run then.
+// awaitApps waits while apps outside of forks are starting, and names those that don't run then.
 func (r *restoreCmd) awaitApps(ctx context.Context, c *client.Client) error {
 	r.st.Info("Waiting for the apps.")
 	began := time.Now()
@@ -314,10 +314,11 @@ func (r *restoreCmd) awaitApps(ctx context.Context, c *client.Client) error {
 		}
 
 		down := slices.DeleteFunc(slices.Clone(all), app.Status.IsBack)
-		if slices.ContainsFunc(down, func(s app.Status) bool { return slices.ContainsFunc(s.Instances, app.Instance.Active) }) {
+		awaited := slices.DeleteFunc(slices.Clone(down), func(s app.Status) bool { return s.ForkOf != "" }) // their data has no backups
+		if slices.ContainsFunc(awaited, func(s app.Status) bool { return slices.ContainsFunc(s.Instances, app.Instance.Active) }) {
 			lastStart = time.Now()
 		}
-		if len(down) > 0 && time.Since(began) < restoreWait && time.Since(lastStart) < stuckWait {
+		if len(awaited) > 0 && time.Since(began) < restoreWait && time.Since(lastStart) < stuckWait {
 			continue
 		}
 

@@ -82,7 +82,7 @@ var shopSteps = map[string]func(*shop) error{
 
 // fixedShops has the steps for each number of machines.
 var fixedShops = map[int]string{
-	1: "rollback stop bad-migration restart fork backup upgrade password restore fork bad-page stop disaster import",
+	1: "rollback stop bad-migration restart fork backup upgrade password restore fork bad-page stop bad-rehearsal disaster import",
 	3: "disaster downgrade",
 }
 
