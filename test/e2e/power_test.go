@@ -373,7 +373,8 @@ func (p *powerTest) checkApps() {
 
 	log, _ := os.ReadFile(p.proc.log)
 	for line := range strings.Lines(string(log)) {
-		damage := strings.Contains(line, "damaged") && !strings.Contains(line, "part=logs")
+		isUnsynced := strings.Contains(line, "part=logs") || strings.Contains(line, "part=history") // a cut may tear their ends
+		damage := strings.Contains(line, "damaged") && !isUnsynced
 		if damage || strings.Contains(line, "level=ERROR") || strings.Contains(line, "is not a log") {
 			p.t.Fatalf("after the cut: %s", line)
 		}

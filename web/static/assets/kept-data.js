@@ -1,5 +1,6 @@
 // The data that restores, upgrades and the like have replaced, with the commands that bring it back or delete it.
 import { html } from './lib.js';
+import { mayChange } from './session.js';
 import { projectOf } from './store.js';
 import { Copyable, Failure, Section, Table } from './ui.js';
 import { bytes, moment, shell } from './format.js';
@@ -12,6 +13,17 @@ const Advice = ({ remedy, label }) =>
     ? html`<${Copyable} text=${['ltc', ...remedy.command.map(shell)].join(' ')} label=${label} />`
     : html`<div>${remedy.effect}</div>`;
 
+const Choices = ({ k }) =>
+  html`<details class="small">
+    <summary>Get it back, or delete it</summary>
+    <div class="stack">
+      <span>The way back:</span>
+      <${Advice} remedy=${k.way_back} label=${'the way back to ' + k.name} />
+      <span>This ${k.delete.effect}:</span>
+      <${Advice} remedy=${k.delete} label=${'the command that deletes ' + k.name} />
+    </div>
+  </details>`;
+
 const Row = ({ k }) =>
   html`<tr>
     <td class="wrap">
@@ -20,15 +32,7 @@ const Row = ({ k }) =>
         Left by the ${k.origin.replace('_', ' ')} of
         ${k.from}${k.at && `, ${moment(k.at)}`}${k.image && `, with the data of ${k.image}`}
       </div>
-      <details class="small">
-        <summary>Get it back, or delete it</summary>
-        <div class="stack">
-          <span>The way back:</span>
-          <${Advice} remedy=${k.way_back} label=${'the way back to ' + k.name} />
-          <span>This ${k.delete.effect}:</span>
-          <${Advice} remedy=${k.delete} label=${'the command that deletes ' + k.name} />
-        </div>
-      </details>
+      ${mayChange() && html`<${Choices} k=${k} />`}
     </td>
     <td>${k.bytes ? bytes(k.bytes) : '–'}</td>
   </tr>`;
