@@ -10961,7 +10961,7 @@ components:
           description: '`obstacle` is set by the brain if `reason` says why the instance, or its successor, fits on no cell.'
           $ref: '#/components/schemas/Obstacle'
         irreplaceable:
-          description: '`irreplaceable` is set by the brain for a stopped container of an old revision whose successor fits on no cell.'
+          description: '`irreplaceable` is set by the brain for a stopped or crashed container of an old revision whose successor fits on no cell.'
           type: boolean
         crashing_since:
           description: the first of `crashes`; zero if there are none, or the cell is older.

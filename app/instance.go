@@ -176,7 +176,7 @@ type Instance struct {
 	// Obstacle is set by the brain if Reason says why the instance, or its successor, fits on no cell.
 	Obstacle Obstacle `json:"obstacle,omitempty"`
 
-	// Irreplaceable is set by the brain for a stopped container of an old revision whose successor fits on no cell.
+	// Irreplaceable is set by the brain for a stopped or crashed container of an old revision whose successor fits on no cell.
 	Irreplaceable bool `json:"irreplaceable,omitempty"`
 
 	CrashingSince  time.Time      `json:"crashing_since,omitzero"`  // the first of Crashes; zero if there are none, or the cell is older

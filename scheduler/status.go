@@ -168,25 +168,33 @@ func (s *Scheduler) instancesIn(buffer []app.Instance, name string) []app.Instan
 		all = append(all, in)
 	}
 
-	if a.Compose && a.Stopped {
-		s.explainUnreplaced(all, a.Revision)
-	}
-
+	s.explainUnreplaced(all, &a)
 	all = s.withUnclaimed(all, name)
 	app.SortInstances(all, a.Revision)
 	return all
 }
 
-// explainUnreplaced sets the Reason of stopped containers whose successors of a revision fit on no cell. The caller holds s.mu.
-func (s *Scheduler) explainUnreplaced(all []app.Instance, revision uint64) {
-	for i, in := range all {
+// explainUnreplaced marks the stopped and crashed containers of old revisions whose successors fit on no cell. The
+// caller holds s.mu.
+func (s *Scheduler) explainUnreplaced(all []app.Instance, a *app.App) {
+	for i := range all {
+		in := &all[i]
 		r := s.unplaceable[instanceKey{in.App, in.Index}]
 		fitsNowhere := r.Reason != "" && r.Cause != app.CauseTurn && r.Cause != app.CausePeer
-		if fitsNowhere && in.State == app.Completed && in.Revision != revision {
-			all[i].Reason = "can't be replaced: " + r.Reason
-			all[i].Obstacle = r.Obstacle
-			all[i].Irreplaceable = true
+		if !fitsNowhere || in.Revision == a.Revision {
+			continue
 		}
+
+		switch {
+		case a.Compose && a.Stopped && in.State == app.Completed:
+			in.Reason = "can't be replaced: " + r.Reason
+		case in.Restarting():
+			in.Reason += ", and can't be replaced: " + r.Reason
+		default:
+			continue
+		}
+		in.Obstacle = r.Obstacle
+		in.Irreplaceable = true
 	}
 }
 
