@@ -242,8 +242,8 @@ func PlanLostVolumes(volumes []VolumeStatus, backups []VolumeBackup, cells []Cel
 }
 
 // UnusedBackups returns the newest backup of each volume that the brain doesn't know, as after its state was restored from an older
-// backup. It leaves out the versions of a database from before the backup of its current volume. backups must have those of each
-// source newest first.
+// backup. It leaves out the versions of a database from before the backup of its current volume. backups must list each
+// source's newest first.
 func UnusedBackups(volumes []VolumeStatus, backups []VolumeBackup) (unused []VolumeBackup) {
 	newest := map[string]time.Time{} // by database
 	for _, b := range backups {

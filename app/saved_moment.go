@@ -33,7 +33,7 @@ func ChooseBackups(volumes []VolumeStatus, candidates []VolumeBackup, until time
 }
 
 // BackupsOfUsedData returns backups without those that were made of data that was already kept, as version 0.3.0 did for the earlier
-// versions of a database. The other backups of such a version are marked as those of a database. It doesn't modify backups.
+// versions of a database. The other backups of such a version are marked as database backups. It doesn't modify backups.
 func BackupsOfUsedData(volumes []VolumeStatus, backups []VolumeBackup) (used []VolumeBackup) {
 	kept := map[VolumeKey]VolumeStatus{}
 	for _, v := range volumes {

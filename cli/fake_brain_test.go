@@ -99,7 +99,7 @@ func startFakeBrain(t testing.TB, done func(func())) (b *fakeBrain, url, ca stri
 	copies := &fakeCopies{brain: b}
 	srv := httptest.NewUnstartedServer(server.New(server.Config{
 		Apps: b, Cells: b, Volumes: b, VolumeTransfers: copies, Backups: copies, Projects: b,
-		Databases: noDatabases{}, CheckRestored: func(context.Context, []app.VolumeKey) error { return nil },
+		Databases: noDatabases{}, Restores: fakeRestores{},
 		Secrets: &fakeSecrets{brain: b, known: map[string]string{}}, Logs: b.logs,
 		LogDrains: &fakeLogDrains{}, CLIDownloads: b, Tasks: tasks, Builds: &fakeBuilds{tasks}, Enrollment: newFakeTrust(b), Done: ctx,
 		Auth: servertest.Tokens{testToken: app.RoleAdmin}, Users: &fakeUsers{},
@@ -133,12 +133,6 @@ func (noDatabases) Server(string) *app.Database { return nil }
 func (noDatabases) Remember(app.App, string) error { return nil }
 
 func (noDatabases) WithBindings(a app.App) app.App { return a }
-
-func (noDatabases) UseVolumes(context.Context, []app.VolumeKey) error { return nil }
-
-func (noDatabases) Restore(_ context.Context, _ []app.VolumeBackup, _ server.AppCheck, restore func(map[string]app.VolumeKey) error) error {
-	return restore(nil)
-}
 
 // certificate returns one for the API server that vouches for itself.
 func certificate(t testing.TB) (tls.Certificate, string) {

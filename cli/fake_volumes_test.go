@@ -54,8 +54,10 @@ func (c *fakeCopies) MoveVolume(_ context.Context, id, cell string, _ func(app.V
 	return err
 }
 
-func (c *fakeCopies) Restore(
-	_ context.Context, _ []app.VolumeBackup, r api.VolumeRestoreRequest, _ func(app.VolumeProgress),
+type fakeRestores struct{ server.Restores } // the rest is tested with a cluster
+
+func (fakeRestores) Restore(
+	_ context.Context, _ []app.VolumeBackup, r api.VolumeRestoreRequest, _ server.AppCheck, _ func(app.VolumeProgress),
 ) (app.VolumeProgress, error) {
 	if r.Volume == "copy.shop/data/0" && r.Cell == "" {
 		return app.VolumeProgress{Cell: "cell-7"}, nil

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -14,20 +13,14 @@ import (
 	"lattice/operations"
 )
 
-// Backups makes and restores backups. These operations have no time limit, and call progress periodically, but never
+// Backups makes and keeps backups. These operations have no time limit, and call progress periodically, but never
 // concurrently. A failed or interrupted operation changes nothing.
 type Backups interface {
 	// BackUp calls progress with each backup that is complete.
 	BackUp(ctx context.Context, r api.BackupRequest, progress func(app.VolumeProgress)) error
 	// Archive makes an archive if BackUp can't work, and otherwise returns the zero value.
 	Archive(ctx context.Context, id string) (app.VolumeBackup, error)
-	// Restore and UndoRestore return the cell of the first volume, and the names under which the replaced volumes are
-	// kept.
-	Restore(
-		ctx context.Context, all []app.VolumeBackup, r api.VolumeRestoreRequest, progress func(app.VolumeProgress),
-	) (app.VolumeProgress, error)
-	UndoRestore(ctx context.Context, ids []string) (app.VolumeProgress, error)
-	// Import is Restore for a tar stream.
+	// Import fills a volume from a tar stream. Its result is like Restores.Restore's.
 	Import(ctx context.Context, r api.VolumeImport, archive io.Reader) (app.VolumeProgress, error)
 	Check(ctx context.Context, scope app.BackupScope) error
 
@@ -41,6 +34,19 @@ type Backups interface {
 	OnBrain() string // api.Info.BackupsOn
 	Plan(ctx context.Context, scope app.BackupScope, p app.VolumeBackupPlan) error
 	PlanVolume(ctx context.Context, id string, p app.VolumeBackupPlan) error
+}
+
+// Restores puts other data in place, and checks that the apps work on it. Each ctx has an operation.
+type Restores interface {
+	// Restore and Undo return the cell of the first volume, and the names under which the replaced volumes are kept. check is
+	// called for the databases that Restore has to create or change.
+	Restore(
+		ctx context.Context, all []app.VolumeBackup, r api.VolumeRestoreRequest, check AppCheck, progress func(app.VolumeProgress),
+	) (app.VolumeProgress, error)
+	Undo(ctx context.Context, ids []string) (app.VolumeProgress, error)
+
+	// Check returns an error unless the apps work on volumes that have just got other data.
+	Check(ctx context.Context, volumes []app.VolumeKey) error
 }
 
 func (s *server) backUpVolume(c *gin.Context, r api.VolumeBackupRequest) (w work[app.VolumeProgress], err error) {
@@ -132,94 +138,16 @@ func (s *server) restoreVolume(c *gin.Context, r api.VolumeRestoreRequest) (w wo
 
 	w.Spec = describeRestore(all, r)
 	w.run = copyJob(s, func(ctx context.Context, progress func(app.VolumeProgress)) (app.VolumeProgress, error) {
-		return s.restoreAndCheck(ctx, all, r, s.appCheck(c), progress)
+		return s.cfg.Restores.Restore(ctx, all, r, s.appCheck(c), progress)
 	})
 	return w, nil
 }
 
-// watchSwitches notes the current volumes of the managed databases among apps. switched returns those that no longer are.
-func (s *server) watchSwitches(apps []string) (switched func() []app.VolumeKey) {
-	var before []app.VolumeKey
-	for _, name := range apps {
-		if db := s.cfg.Databases.Server(name); db != nil && !slices.Contains(before, db.Key(name)) {
-			before = append(before, db.Key(name))
-		}
-	}
-
-	return func() []app.VolumeKey {
-		return slices.DeleteFunc(slices.Clone(before), func(key app.VolumeKey) bool {
-			db := s.cfg.Databases.Server(key.App)
-			return db == nil || db.Volume == key.Name
-		})
-	}
-}
-
-// useAndCheck makes sure that the volumes which a restore has filled are in use, and that their apps work.
-func (s *server) useAndCheck(ctx context.Context, keys []app.VolumeKey) error {
-	if err := s.cfg.Databases.UseVolumes(ctx, keys); err != nil {
-		return err
-	}
-	return s.cfg.CheckRestored(ctx, keys)
-}
-
-// restoreAndCheck carries out a valid request. Lost volumes come back one at a time, so their apps can't be checked yet.
-func (s *server) restoreAndCheck(
-	ctx context.Context, all []app.VolumeBackup, r api.VolumeRestoreRequest, check AppCheck, progress func(app.VolumeProgress),
-) (result app.VolumeProgress, err error) {
-	var apps []string
-	for _, b := range all {
-		apps = append(apps, b.Volume.App)
-	}
-	switched := s.watchSwitches(apps)
-	defer func() { result.Switched = switched() }()
-
-	restore := func(targets map[string]app.VolumeKey) (err error) {
-		r.Targets = targets
-		result, err = s.cfg.Backups.Restore(ctx, all, r, progress)
-		return err
-	}
-
-	if r.OnlyLost || r.Volume != "" {
-		err = restore(nil)
-	} else {
-		err = s.cfg.Databases.Restore(ctx, all, check, restore)
-	}
-	if err != nil || r.OnlyLost {
-		return result, err
-	}
-
-	var keys []app.VolumeKey
-	for _, b := range all {
-		keys = append(keys, cmp.Or(r.Targets[b.Name], b.Volume))
-	}
-	if as, err := app.ParseVolumeKey(r.Volume); err == nil {
-		keys = []app.VolumeKey{as}
-	}
-	return result, s.useAndCheck(ctx, keys)
-}
-
 func (s *server) undoRestore(c *gin.Context, r api.VolumeUndoRequest) (w work[app.VolumeProgress], err error) {
-	w.Spec = s.onVolumes(app.OperationRestore, append([]string{c.Param("id")}, r.With...)...)
+	ids := append([]string{c.Param("id")}, r.With...)
+	w.Spec = s.onVolumes(app.OperationRestore, ids...)
 	w.run = copyJob(s, func(ctx context.Context, _ func(app.VolumeProgress)) (app.VolumeProgress, error) {
-		ids := append([]string{c.Param("id")}, r.With...)
-		result, err := s.cfg.Backups.UndoRestore(ctx, ids)
-		if err != nil {
-			return result, err
-		}
-
-		var keys []app.VolumeKey
-		var apps []string
-		for _, v := range s.cfg.Volumes.List() {
-			if slices.Contains(ids, v.ID) {
-				keys = append(keys, v.VolumeKey)
-				apps = append(apps, v.App)
-			}
-		}
-
-		switched := s.watchSwitches(apps)
-		err = s.useAndCheck(ctx, keys)
-		result.Switched = switched()
-		return result, err
+		return s.cfg.Restores.Undo(ctx, ids)
 	})
 	return w, nil
 }

@@ -82,9 +82,7 @@ type Config struct {
 	Snapshots       Snapshots
 	VolumeFailovers VolumeFailovers
 	Backups         Backups
-
-	// CheckRestored returns an error unless the apps work on volumes that have just got other data. ctx has an operation.
-	CheckRestored func(ctx context.Context, volumes []app.VolumeKey) error
+	Restores        Restores
 
 	// Registry, if set, serves the brain's image registry at /v2/. The handler authenticates callers itself.
 	Registry http.Handler

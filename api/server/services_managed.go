@@ -43,15 +43,8 @@ type Databases interface {
 	// RollBack returns to a kept volume and its image, and keeps the current ones. An empty volume is the one that was last replaced.
 	RollBack(ctx context.Context, name, volume string, step func(string)) error
 
-	// UseVolumes calls RollBack for each of the volumes that is a kept one of a database, and the only one of that database among them.
-	UseVolumes(ctx context.Context, keys []app.VolumeKey) error
-
 	// ChangePassword gives a database a new password, and returns when its apps run with that.
 	ChangePassword(ctx context.Context, name string, step func(string)) error
-
-	// Restore calls restore with the volumes that the backups of managed databases go to, by the names of those backups. Afterwards, each
-	// database exists, and runs a version that can read its backup.
-	Restore(ctx context.Context, backups []app.VolumeBackup, check AppCheck, restore func(targets map[string]app.VolumeKey) error) error
 
 	// KeptData returns the kept data of all volumes, and of the databases that the principal of ctx may enter.
 	KeptData(ctx context.Context) []app.KeptData

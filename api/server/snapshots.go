@@ -50,7 +50,7 @@ func (s *server) rollBackVolume(c *gin.Context, r api.SnapshotRequest) (w work[a
 			key, _ := app.ParseVolumeKey(name) // it's the brain's own
 			keys = append(keys, key)
 		}
-		return set, s.cfg.CheckRestored(ctx, keys)
+		return set, s.cfg.Restores.Check(ctx, keys)
 	}
 	return w, nil
 }

@@ -153,7 +153,7 @@ func (s *Server) EnsureLogin(ctx context.Context, user, password string) error {
 	return s.run(ctx, r, nil, io.Discard)
 }
 
-// HasFailed reports whether err is that of a command which has run to its end.
+// HasFailed reports whether err comes from a command that has run to its end.
 func HasFailed(err error) bool {
 	_, hasFailed := errors.AsType[commandError](err)
 	return hasFailed

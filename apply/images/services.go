@@ -119,7 +119,7 @@ func (b *serviceBuilder) build(ctx context.Context, project string, what *manife
 	return image, nil
 }
 
-// recipeOf returns the same text for builds that make the same image, such as those of a web service and its worker. An image that is
+// recipeOf returns the same text for builds that make the same image, as for a web service and its worker. An image that is
 // named after a repository of the cluster has to be built into that one.
 func recipeOf(r app.BuildRequest, what *manifest.Build, target BuildTarget) string {
 	isInCluster := func(tag string) bool { return strings.HasPrefix(tag, app.ClusterImagePrefix) }

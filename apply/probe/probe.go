@@ -69,7 +69,7 @@ func (p Prober) Working(ctx context.Context, apps []string) []Page {
 	var asking sync.WaitGroup
 	for i, page := range pages {
 		asking.Go(func() {
-			if code := p.ask(ctx, page, 0, baselineTimeout); code == 0 || code >= http.StatusInternalServerError {
+			if code := p.requestStatus(ctx, page, 0, baselineTimeout); code == 0 || code >= http.StatusInternalServerError {
 				pages[i] = Page{}
 			}
 		})
@@ -195,7 +195,7 @@ func (p Prober) verify(ctx context.Context, page Page, rules Rules) Result {
 	var firstError time.Time
 	wasBusy := false
 	for n := 0; ; n++ {
-		a := attempt{code: p.ask(ctx, page, n, answerTimeout), elapsed: time.Since(began)}
+		a := attempt{code: p.requestStatus(ctx, page, n, answerTimeout), elapsed: time.Since(began)}
 		if a.code >= http.StatusInternalServerError {
 			a.isExcused = rules.IsExcused != nil && rules.IsExcused(page.App)
 			wasBusy = wasBusy || (rules.OpenRequests != nil && rules.OpenRequests(page.App) >= busyRequests)
@@ -217,11 +217,13 @@ func (p Prober) verify(ctx context.Context, page Page, rules Rules) Result {
 	}
 }
 
-// Ask returns the status with which a page answers now, or 0.
-func (p Prober) Ask(ctx context.Context, page Page) int { return p.ask(ctx, page, 0, answerTimeout) }
+// RequestPage returns the status with which a page answers now, or 0.
+func (p Prober) RequestPage(ctx context.Context, page Page) int {
+	return p.requestStatus(ctx, page, 0, answerTimeout)
+}
 
-// ask is Ask for the nth attempt. The instances take turns.
-func (p Prober) ask(ctx context.Context, page Page, n int, timeout time.Duration) int {
+// requestStatus is RequestPage for the nth attempt. The instances take turns.
+func (p Prober) requestStatus(ctx context.Context, page Page, n int, timeout time.Duration) int {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 

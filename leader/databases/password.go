@@ -157,7 +157,7 @@ func (m *Manager) runWithPassword(ctx context.Context, s service, password strin
 	return m.cfg.Scheduler.ForgetRevisions(name) // they have the former password
 }
 
-// withStartupOf returns a with the parts of another app that give a server its password. Those of version 0.3.0 didn't do that.
+// withStartupOf returns a with the parts of another app that give a server its password. Apps from version 0.3.0 lack them.
 // A command that its user has set stays.
 func withStartupOf(a, other app.App) app.App {
 	if len(a.Command) == 0 {

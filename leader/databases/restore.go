@@ -60,7 +60,8 @@ func (r record) volumeFor(b app.VolumeBackup, volumes map[string]app.VolumeStatu
 	return r.freeVolume("data", volumes)
 }
 
-// Restore implements server.Databases.
+// Restore calls restore with the volumes that the backups of managed databases go to, by the names of those backups. Afterwards, each
+// database exists, and runs a version that can read its backup.
 func (m *Manager) Restore(
 	ctx context.Context, backups []app.VolumeBackup, check server.AppCheck, restore func(targets map[string]app.VolumeKey) error,
 ) error {
@@ -226,7 +227,7 @@ func (m *Manager) createFrom(ctx context.Context, b app.VolumeBackup, to version
 	return nil
 }
 
-// UseVolumes implements server.Databases.
+// UseVolumes calls RollBack for each of the volumes that is a kept one of a database, and the only one of that database among them.
 func (m *Manager) UseVolumes(ctx context.Context, keys []app.VolumeKey) error {
 	for _, key := range keys {
 		if err := m.useVolume(operations.ForUndo(ctx), key, keys); err != nil {

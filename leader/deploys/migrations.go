@@ -141,7 +141,7 @@ func (r *Runner) leftJobOf(rec record, name string) (job leftJob, isLeft bool) {
 	return job, now.CreatedAt.Equal(written.CreatedAt) && now.Spec.Equal(written.Spec)
 }
 
-// leftJobs returns those of a project.
+// leftJobs returns a project's left jobs.
 func (r *Runner) leftJobs(project string) (all []leftJob) {
 	for _, rec := range r.recordsOf(project) {
 		for _, name := range rec.KeptJobs {

@@ -139,7 +139,7 @@ func (r *Runner) watchPages(rec record) {
 // withBrokenPages checks the pages of a release that was undone, and adds those that are still broken to its error.
 func (r *Runner) withBrokenPages(l *runningRelease, failure error) error {
 	for _, page := range l.record().Pages {
-		switch code := r.prober().Ask(r.term, page); {
+		switch code := r.prober().RequestPage(r.term, page); {
 		case code == 0:
 			l.printf("Not checked: %s, because it gives no answer yet.", page)
 		case code < http.StatusInternalServerError:

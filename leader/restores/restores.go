@@ -1,150 +1,112 @@
-// Package restores checks the result of a restore as its user would: the apps run on the data, and a database accepts its own URL.
+// Package restores carries a restore from its backups to apps that run on the data. It ends by checking the result as the user would.
 package restores
 
 import (
+	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"slices"
-	"time"
 
+	"lattice/api"
+	"lattice/api/server"
 	"lattice/app"
-	"lattice/internal/backoff"
-	"lattice/operations"
+	"lattice/leader/databases"
+	"lattice/leader/volumetransfer"
 	"lattice/scheduler"
 )
 
-const (
-	startLimit     = 2 * time.Minute  // for an app; others wait for the restore's claim meanwhile
-	databaseLimit  = 15 * time.Minute // it may have to replay its log
-	steadyTime     = 2 * time.Second  // for which an app must have been ready, unless it has passed a health check at its first attempt
-	placementGrace = 5 * time.Second
-	copyLimit      = time.Minute // for the copies of all volumes
-)
-
-// A Checker checks restores. Both fields are required.
-type Checker struct {
-	Scheduler  *scheduler.Scheduler
-	CheckLogin func(ctx context.Context, database string) error
+// A Restorer implements server.Restores. All fields are required.
+type Restorer struct {
+	Scheduler *scheduler.Scheduler
+	Backups   *volumetransfer.Backups
+	Databases *databases.Manager
 }
 
-// Check waits for the apps that mount volumes which have just got other data, and adds what it has found to the output of the
-// operation of ctx. The error is an ErrConflict if one of them doesn't work. If ctx ends, the rest is only reported as unchecked.
-func (c Checker) Check(ctx context.Context, restored []app.VolumeKey) error {
-	op := operations.FromContext(ctx)
-	var names []string
-	for _, v := range c.Scheduler.Volumes().List() {
-		if v.State == app.VolumeSpare || v.Removing || !slices.Contains(restored, v.VolumeKey) {
-			continue
-		}
-		if !v.IsCurrent() {
-			op.Printf("warning: no app uses %s, which is kept data: 'ltc volume kept' shows the way back to it", v.VolumeKey)
-		}
-		names = append(names, v.Apps...)
+// Restore implements server.Restores. Lost volumes come back one at a time, so their apps can't be checked yet.
+func (r Restorer) Restore(
+	ctx context.Context, all []app.VolumeBackup, req api.VolumeRestoreRequest, check server.AppCheck, progress func(app.VolumeProgress),
+) (result app.VolumeProgress, err error) {
+	switched := r.watchSwitches(restoredKeys(all, api.VolumeRestoreRequest{}))
+	defer func() { result.Switched = switched() }()
+
+	restore := func(targets map[string]app.VolumeKey) (err error) {
+		req.Targets = targets
+		result, err = r.Backups.Restore(ctx, all, req, progress)
+		return err
 	}
 
-	var failures []error
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
-		op.SetStep("Checking " + name)
-		finding, err := c.checkApp(ctx, name)
-		switch {
-		case ctx.Err() != nil:
-			op.Printf("Not checked: %s, because the operation was interrupted.", name)
-		case err != nil:
-			failure := app.Conflict("the data is restored, but %s doesn't work on it: %v", name, err)
-			failures = append(failures, app.WithRemedies(failure, app.NewRemedy("says more", "explain", name),
-				app.NewRemedy("shows the way back to the replaced data", "volume", "kept", "--project", app.ProjectOf(name))))
-		case finding != "":
-			op.Printf("%s", finding)
-		}
+	if req.OnlyLost || req.Volume != "" {
+		err = restore(nil)
+	} else {
+		err = r.Databases.Restore(ctx, all, check, restore)
 	}
-
-	if len(failures) == 0 {
-		c.awaitCopies(ctx, restored)
+	if err != nil || req.OnlyLost {
+		return result, err
 	}
-	return errors.Join(failures...)
+	return result, r.useAndCheck(ctx, restoredKeys(all, req))
 }
 
-// awaitCopies gives the copies of restored volumes some time to get the data, and names the volumes that can't fail over yet.
-func (c Checker) awaitCopies(ctx context.Context, restored []app.VolumeKey) {
-	op := operations.FromContext(ctx)
-	ctx, cancel := context.WithTimeout(ctx, copyLimit)
-	defer cancel()
-
-	uncopied := withoutCopy(c.Scheduler.Volumes().List(), restored)
-	hasCopyCell := func(v app.VolumeStatus) bool { return len(v.CopyStatus) > 0 }
-	if slices.ContainsFunc(uncopied, hasCopyCell) {
-		op.SetStep("Waiting until the copies on other cells have the data")
-	}
-	for slices.ContainsFunc(uncopied, hasCopyCell) && backoff.Sleep(ctx, 200*time.Millisecond) {
-		uncopied = withoutCopy(c.Scheduler.Volumes().List(), restored)
+// restoredKeys returns the volumes that a valid request fills from the backups.
+func restoredKeys(all []app.VolumeBackup, req api.VolumeRestoreRequest) (keys []app.VolumeKey) {
+	if named, err := app.ParseVolumeKey(req.Volume); err == nil {
+		return []app.VolumeKey{named}
 	}
 
-	for _, v := range uncopied {
-		op.Printf("warning: no copy of %s has the restored data yet, so it can't fail over: 'ltc volumes' shows when one has", v.VolumeKey)
+	for _, b := range all {
+		keys = append(keys, cmp.Or(req.Targets[b.Name], b.Volume))
 	}
+	return keys
 }
 
-// withoutCopy returns the restored volumes that are in use and should have copies, but have no complete one.
-func withoutCopy(all []app.VolumeStatus, restored []app.VolumeKey) (uncopied []app.VolumeStatus) {
-	for _, v := range all {
-		isInUse := v.IsCurrent() && !v.Removing && slices.Contains(restored, v.VolumeKey)
-		if isInUse && v.Policy.Copies > 0 && len(v.CompleteCopies()) == 0 {
-			uncopied = append(uncopied, v)
+// Undo implements server.Restores.
+func (r Restorer) Undo(ctx context.Context, ids []string) (app.VolumeProgress, error) {
+	result, err := r.Backups.UndoRestore(ctx, ids)
+	if err != nil {
+		return result, err
+	}
+
+	var keys []app.VolumeKey
+	for _, v := range r.Scheduler.Volumes().List() {
+		if slices.Contains(ids, v.ID) {
+			keys = append(keys, v.VolumeKey)
 		}
 	}
-	return uncopied
+
+	switched := r.watchSwitches(keys)
+	err = r.useAndCheck(ctx, keys)
+	result.Switched = switched()
+	return result, err
 }
 
-func (c Checker) checkApp(ctx context.Context, name string) (finding string, err error) {
-	for began := time.Now(); ; {
-		s, _ := c.Scheduler.Status(name) // a task isn't an app, and an app may have been removed
-		finding, err := judge(s, began, time.Now())
-		if err != nil || s.App.Image == "" {
-			return "", err
-		}
-		if finding != "" && s.App.IsDatabase() && s.ServerState() == "ready" && s.SleepingCount() == 0 {
-			return fmt.Sprintf("Checked: %s is ready, and accepts the login in its URL.", name), c.CheckLogin(ctx, name)
-		}
-		if finding != "" || !backoff.Sleep(ctx, 100*time.Millisecond) {
-			return finding, nil
-		}
+// Resume does the last steps of a restore whose leader stopped after it had filled the volumes.
+func (r Restorer) Resume(ctx context.Context, keys []app.VolumeKey) error {
+	if err := r.Databases.ResumeRestore(ctx, keys); err != nil {
+		return err
 	}
+	return r.Check(ctx, keys)
 }
 
-// judge returns a sentence about an app that has had some time to start, an error, or neither if it needs longer.
-func judge(s app.Status, began, now time.Time) (finding string, err error) {
-	waited := now.Sub(began)
-	isChecked := s.App.ReadinessCheck() != nil || s.App.Check.Type != app.CheckNone
-	name := s.App.Name
-	limit := startLimit
-	if s.App.IsDatabase() {
-		limit = databaseLimit
+// useAndCheck makes sure that the volumes which a restore has filled are in use, and that their apps work.
+func (r Restorer) useAndCheck(ctx context.Context, keys []app.VolumeKey) error {
+	if err := r.Databases.UseVolumes(ctx, keys); err != nil {
+		return err
 	}
+	return r.Check(ctx, keys)
+}
 
-	ready := 0
-	atRest := 0
-	for _, in := range s.Instances {
-		switch {
-		case !in.CountsFor(s.App) || !in.Staying():
-		case in.Asleep(), in.State == app.Completed && in.IsKept(), in.Succeeded():
-			atRest++
-		case in.Accepting() && ((isChecked && in.Crashes == 0) || now.Sub(in.Since) >= steadyTime):
-			ready++
-		case in.Crashes >= app.CrashLoop:
-			return "", errors.New(in.Reason)
-		case in.Unplaceable() && waited > placementGrace:
-			return fmt.Sprintf("warning: %s isn't running yet: %s", name, in.Reason), nil
+// watchSwitches notes the current volume of each managed database that owns one of the keys. switched returns those that are no
+// longer current.
+func (r Restorer) watchSwitches(keys []app.VolumeKey) (switched func() []app.VolumeKey) {
+	var before []app.VolumeKey
+	for _, key := range keys {
+		if db := r.Databases.Server(key.App); db != nil && !slices.Contains(before, db.Key(key.App)) {
+			before = append(before, db.Key(key.App))
 		}
 	}
 
-	switch {
-	case atRest >= s.App.DesiredInstances():
-		return fmt.Sprintf("Not checked: %s, because it isn't running.", name), nil
-	case ready+atRest >= s.App.DesiredInstances():
-		return fmt.Sprintf("Checked: %s runs on the restored data.", name), nil
-	case waited > limit:
-		return fmt.Sprintf("warning: %s isn't ready after %v: 'ltc explain %[1]s' says why", name, limit), nil
+	return func() []app.VolumeKey {
+		return slices.DeleteFunc(slices.Clone(before), func(key app.VolumeKey) bool {
+			db := r.Databases.Server(key.App)
+			return db == nil || db.Volume == key.Name
+		})
 	}
-	return "", nil
 }

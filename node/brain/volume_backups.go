@@ -78,14 +78,7 @@ func (l *leader) checkVolumeBackups() []app.Finding {
 	}}
 }
 
-func (l *leader) checkRestored(ctx context.Context, keys []app.VolumeKey) error {
-	return restores.Checker{Scheduler: l.sched, CheckLogin: l.databases.CheckLogin}.Check(ctx, keys)
-}
-
-// finishRestore does the last steps of a restore whose leader has stopped.
-func (l *leader) finishRestore(ctx context.Context, keys []app.VolumeKey) error {
-	if err := l.databases.ResumeRestore(ctx, keys); err != nil {
-		return err
-	}
-	return l.checkRestored(ctx, keys)
+// restorer must be called after the backups and the databases are open.
+func (l *leader) restorer() restores.Restorer {
+	return restores.Restorer{Scheduler: l.sched, Backups: l.backups, Databases: l.databases}
 }
