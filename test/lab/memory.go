@@ -16,15 +16,19 @@ func ContainerMemory(guid string) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
+	return chargedMemory(dir, v2)
+}
 
-	file := "/memory.usage_in_bytes"
+// chargedMemory is ContainerMemory for a cgroup and its descendants.
+func chargedMemory(dir string, v2 bool) (int64, error) {
+	file, prefix := "/memory.usage_in_bytes", "total_"
 	if v2 {
-		file = "/memory.current"
+		file, prefix = "/memory.current", ""
 	}
 
 	all, err := ReadNumber(dir+file, "")
-	active, activeErr := ReadNumber(dir+"/memory.stat", "active_file ")
-	inactive, inactiveErr := ReadNumber(dir+"/memory.stat", "inactive_file ")
+	active, activeErr := ReadNumber(dir+"/memory.stat", prefix+"active_file ")
+	inactive, inactiveErr := ReadNumber(dir+"/memory.stat", prefix+"inactive_file ")
 	return all - active - inactive, errors.Join(err, activeErr, inactiveErr)
 }
 
@@ -36,13 +40,13 @@ func LimitCellMemory(guid string, spare int64) error {
 		return err
 	}
 
-	anonymous, limit := "total_rss ", "memory.limit_in_bytes"
+	limit := "memory.limit_in_bytes"
 	if v2 {
-		anonymous, limit = "anon ", "memory.max"
+		limit = "memory.max"
 	}
 
 	parent := filepath.Dir(dir)
-	used, err := ReadNumber(filepath.Join(parent, "memory.stat"), anonymous)
+	used, err := chargedMemory(parent, v2)
 	if err != nil {
 		return err
 	}
