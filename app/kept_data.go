@@ -29,6 +29,20 @@ func RoleOf(v VolumeStatus, inDatabase VolumeRole) VolumeRole {
 // IsCurrent reports whether v has VolumeRoleCurrent. It also works for a brain of version 0.3.0, which names no roles.
 func (v VolumeStatus) IsCurrent() bool { return RoleOf(v, v.Role) == VolumeRoleCurrent }
 
+// CheckNotReplaced returns an ErrConflict if a volume that was current, or was being filled, has since been deleted or become kept data.
+// The name by which a user has chosen it then means another volume. now must have the volumes of before that still exist.
+func CheckNotReplaced(before, now []VolumeStatus) error {
+	for _, was := range before {
+		i := slices.IndexFunc(now, func(v VolumeStatus) bool { return v.ID == was.ID && v.State != VolumeSpare && !v.Removing })
+		wasInUse := RoleOf(was, was.Role) != VolumeRoleKept && !was.Removing
+		if wasInUse && (i < 0 || !now[i].IsCurrent() || now[i].VolumeKey != was.VolumeKey) {
+			return Conflict("another operation has replaced the volume %s in the meantime, so this one has left it alone: try again",
+				was.VolumeKey)
+		}
+	}
+	return nil
+}
+
 // A KeptOrigin says what has replaced KeptData.
 type KeptOrigin string
 

@@ -47,7 +47,7 @@ func ChooseRestorePart(
 	case len(unknown) > 0:
 		return p, Invalid("nothing was rolled back, because %.200q is no app or volume with a snapshot from then", unknown[0])
 	case len(p.GoesBack) == 0:
-		return p, Invalid("the volumes that had the snapshots were deleted or replaced: leave out --restore-data")
+		return p, Invalid("no volume has a snapshot from then, or those that had one were deleted or replaced: leave out --restore-data")
 	case len(only) > 0 || len(p.Stays) == 0:
 		return p, nil
 	}

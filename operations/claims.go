@@ -39,22 +39,58 @@ type finding struct {
 // cause with which ctx or the operation's context has ended. Unless Claim fails, release gives the claims up, as End does. It can be
 // called several times.
 func (o *Op) Claim(ctx context.Context) (release func(), err error) {
-	var held []func()
-	release = func() {
-		for _, f := range held {
-			f()
-		}
+	projects := slices.Clone(o.spec.Projects)
+	if len(projects) == 0 || o.spec.claim() == Nothing {
+		return func() {}, nil
 	}
 
-	for _, project := range o.spec.Projects { // they are sorted, so that no two operations wait for each other
-		f, err := o.claim(ctx, o.spec.claim(), project)
+	// It only waits in one project at a time, and holds nothing meanwhile. So a project is never kept waiting by another one's work.
+	for {
+		first, err := o.claim(ctx, o.spec.claim(), projects[0])
 		if err != nil {
-			release()
 			return nil, err
 		}
-		held = append(held, f)
+
+		held := []func(){first}
+		release = func() {
+			for _, f := range held {
+				f()
+			}
+		}
+		for _, project := range projects[1:] {
+			f, isGranted := o.tryClaim(project)
+			if !isGranted {
+				break
+			}
+			held = append(held, f)
+		}
+		if len(held) == len(projects) {
+			return release, nil
+		}
+
+		release()
+		busy := len(held)
+		projects[0], projects[busy] = projects[busy], projects[0]
 	}
-	return release, nil
+}
+
+// tryClaim is claim for a project in which the operation needn't wait.
+func (o *Op) tryClaim(project string) (release func(), isGranted bool) {
+	own, release := o.takePlace(project, o.spec.claim())
+	f := o.runner.tryGrant(project, own)
+	if f.isOver || f.outcome != proceed {
+		release()
+		return nil, false
+	}
+
+	o.warnOfOverlaps(own.claim, f.overtakes)
+	return release, true
+}
+
+// takePlace joins a project's queue, until leave is called.
+func (o *Op) takePlace(project string, claim Claim) (own *place, leave func()) {
+	own = o.enqueue(project, ticket{claim: claim, isPlanned: o.spec.IsPlanned})
+	return own, sync.OnceFunc(func() { o.runner.dequeue(project, func(p *place) bool { return p == own }) })
 }
 
 // Resume is Claim for an operation that an earlier leader has begun. It never waits.
@@ -116,8 +152,7 @@ func (o *Op) claim(ctx context.Context, claim Claim, project string) (release fu
 		return func() {}, nil
 	}
 
-	own := o.enqueue(project, ticket{claim: claim, isPlanned: o.spec.IsPlanned})
-	release = sync.OnceFunc(func() { o.runner.dequeue(project, func(p *place) bool { return p == own }) })
+	own, release := o.takePlace(project, claim)
 	if err := o.await(ctx, project, own); err != nil {
 		release()
 		return nil, err
@@ -145,7 +180,7 @@ func (o *Op) await(ctx context.Context, project string, own *place) error {
 		case f.isOver:
 			return cmp.Or(context.Cause(ctx), errStopping)
 		case f.outcome == refuse && !isQuiet:
-			return refusal(f.because)
+			return o.refusal(f.because)
 		case f.outcome == proceed:
 			o.warnOfOverlaps(own.claim, f.overtakes)
 			return nil
@@ -165,23 +200,45 @@ func (o *Op) await(ctx context.Context, project string, own *place) error {
 			f.retryAt = quietUntil
 		case announced != f.because:
 			announced = f.because
-			o.Printf("Waiting for %s. %s", f.because.Record(), advice(f.because))
+			o.Printf("%s", o.describeWait(f.because))
 		}
 		awaitChange(ctx, changed, f.retryAt)
 	}
 	return context.Cause(ctx)
 }
 
+// describe names other as the owner of o may know it. o is nil for a request that isn't an operation, whose locks are in its own project.
+func (o *Op) describe(other *Op) (text string, isVisible bool) {
+	record := other.Record()
+	isInSameProjects := o == nil || slices.Equal(record.Projects, o.spec.Projects)
+	if isInSameProjects || record.IsVisibleTo(o.owner) {
+		return record.String(), true
+	}
+	return "an operation that also involves other projects", false
+}
+
 // refusal returns the error of an operation that doesn't wait for other.
-func refusal(other *Op) error {
-	err := app.Conflict("nothing was changed, because %s is under way, and has to end first", other.Record())
-	return app.WithRemedies(app.WithCause(err, app.ErrOperationUnderWay),
+func (o *Op) refusal(other *Op) error {
+	text, isVisible := o.describe(other)
+	err := app.WithCause(app.Conflict("nothing was changed, because %s is under way, and has to end first", text), app.ErrOperationUnderWay)
+	if !isVisible {
+		return err
+	}
+	return app.WithRemedies(err,
 		app.NewRemedy("follows it", "operation", "show", other.spec.ID),
 		app.NewRemedy("cancels it", "operation", "cancel", other.spec.ID))
 }
 
-func advice(other *Op) string {
-	return fmt.Sprintf("'ltc operation show %s' follows it, and 'ltc operation cancel %[1]s' cancels it.", other.spec.ID)
+// describeWait tells the user what o waits for, and what can be done about that.
+func (o *Op) describeWait(other *Op) string {
+	text, isVisible := o.describe(other)
+	switch {
+	case !isVisible:
+		return fmt.Sprintf("Waiting for %s. An admin can cancel it.", text)
+	case other.spec.Kind == app.OperationRotation:
+		return fmt.Sprintf("Waiting for %s, which can't be cancelled. 'ltc operation show %s' follows it.", text, other.spec.ID)
+	}
+	return fmt.Sprintf("Waiting for %s. 'ltc operation show %s' follows it, and 'ltc operation cancel %[2]s' cancels it.", text, other.spec.ID)
 }
 
 // warnOfOverlaps warns the operation that copies data, once for each other one that now runs beside it.

@@ -49,7 +49,7 @@ func (r *Runner) Lock(ctx context.Context, resources ...Resource) (unlock func()
 		case isNews:
 			announced = other.op
 			own.op.setBlocker(other.op)
-			own.op.Printf("Waiting for %s. %s", other.op.Record(), advice(other.op))
+			own.op.Printf("%s", own.op.describeWait(other.op))
 		}
 		awaitChange(ctx, changed, retryAt)
 	}
@@ -68,7 +68,7 @@ func (r *Runner) TryLock(ctx context.Context, resources ...Resource) (unlock fun
 
 	r.removeLock(own)
 	if other.op != nil {
-		return nil, refusal(other.op)
+		return nil, own.op.refusal(other.op)
 	}
 	return nil, app.Conflict("nothing was changed, because something else is changing %s: try again in a moment", resources[0])
 }

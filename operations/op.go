@@ -86,6 +86,10 @@ func (o *Op) current() app.Operation {
 		record.State = app.OperationWaiting
 		record.WaitsFor = o.blocker.spec.ID
 		record.Step = "Waiting for " + o.blocker.record.String()
+		isOther := func(project string) bool { return !slices.Contains(o.spec.Projects, project) }
+		if len(o.spec.Projects) > 0 && slices.ContainsFunc(o.blocker.spec.Projects, isOther) { // the members of o's projects read this
+			record.Step = "Waiting for an operation on several projects"
+		}
 	}
 	return record
 }

@@ -14,16 +14,17 @@ type Claim int
 
 // Claims.
 const (
-	Nothing Claim = iota // it never waits, and nothing waits for it
-	Deploy               // it changes apps, and makes its plan once it has the claim
-	Planned              // it changes apps by a plan that another change would make stale
-	Edit                 // it changes a single app, and doesn't wait for the rollout
-	Data                 // it replaces data
-	Copy                 // it prepares a Capture, by copying what it can while the apps run
-	Capture              // it copies data at one moment
-	Stop                 // it stops all apps
-	Removal              // it removes all apps, and perhaps their data
-	Drill                // it restores a backup into a fork, and removes the forks of earlier drills
+	Nothing   Claim = iota // it never waits, and nothing waits for it
+	Deploy                 // it changes apps, and makes its plan once it has the claim
+	Planned                // it changes apps by a plan that another change would make stale
+	Edit                   // it changes a single app, and doesn't wait for the rollout
+	Data                   // it replaces data
+	Copy                   // it prepares a Capture, by copying what it can while the apps run
+	Capture                // it copies data at one moment
+	Stop                   // it stops all apps
+	Removal                // it removes all apps, and perhaps their data
+	Drill                  // it restores a backup into a fork, and removes the forks of earlier drills
+	Migration              // a migration outlasts its deploy; the next deploy may replace it, but no copy should have its data
 )
 
 // An outcome is what happens to an operation that meets an earlier one.
@@ -36,14 +37,15 @@ const (
 	cancel // it cancels the earlier one, and waits until that has been undone
 )
 
-// meetings has the outcome for a claim that arrives, by the claim that was there first. A Drill only meets another one.
+// meetings has the outcome for a claim that arrives, by the claim that was there first. A Drill only meets another one,
+// and a Migration never arrives: it is already running.
 var meetings = map[Claim]map[Claim]outcome{
 	Deploy:  {Deploy: wait, Planned: wait, Edit: wait, Data: wait, Copy: wait, Capture: wait, Stop: wait, Removal: wait},
 	Planned: {Deploy: refuse, Planned: refuse, Edit: wait, Data: refuse, Copy: wait, Capture: wait, Stop: refuse, Removal: refuse},
 	Edit:    {Deploy: wait, Planned: wait, Edit: proceed, Data: wait, Copy: proceed, Capture: wait, Stop: wait, Removal: wait},
 	Data:    {Deploy: wait, Planned: wait, Edit: wait, Data: wait, Copy: wait, Capture: wait, Stop: wait, Removal: wait},
-	Copy:    {Deploy: wait, Planned: wait, Edit: wait, Data: wait, Copy: proceed, Capture: proceed, Stop: wait, Removal: wait},
-	Capture: {Deploy: wait, Planned: wait, Edit: wait, Data: wait, Copy: proceed, Capture: proceed, Stop: wait, Removal: wait},
+	Copy:    {Deploy: wait, Planned: wait, Edit: wait, Data: wait, Copy: proceed, Capture: proceed, Stop: wait, Removal: wait, Migration: wait},
+	Capture: {Deploy: wait, Planned: wait, Edit: wait, Data: wait, Copy: proceed, Capture: proceed, Stop: wait, Removal: wait, Migration: wait},
 	Stop:    {Deploy: cancel, Planned: cancel, Edit: cancel, Data: wait, Copy: proceed, Capture: wait, Stop: wait, Removal: wait},
 	Removal: {Deploy: cancel, Planned: cancel, Edit: cancel, Data: wait, Copy: wait, Capture: wait, Stop: wait, Removal: wait},
 	Drill:   {Drill: refuse},
@@ -56,8 +58,8 @@ const StuckAfter = 10 * time.Minute
 var patience = map[Claim]map[Claim]time.Duration{
 	Deploy:  {Copy: time.Minute}, // a backup can upload for hours before its moment
 	Planned: {Copy: 10 * time.Second},
-	Copy:    {Deploy: StuckAfter, Planned: StuckAfter, Edit: StuckAfter},
-	Capture: {Deploy: StuckAfter, Planned: StuckAfter, Edit: StuckAfter},
+	Copy:    {Deploy: StuckAfter, Planned: StuckAfter, Edit: StuckAfter, Migration: StuckAfter},
+	Capture: {Deploy: StuckAfter, Planned: StuckAfter, Edit: StuckAfter, Migration: StuckAfter},
 }
 
 // claims has the claim of each kind of operation.
@@ -90,6 +92,8 @@ func (s Spec) claim() Claim {
 	switch {
 	case s.ClaimsNothing:
 		return Nothing
+	case s.IsMigration:
+		return Migration
 	case s.IsPlanned && claims[s.Kind] == Deploy:
 		return Planned
 	}
@@ -151,8 +155,12 @@ func decide(queue []ticket, position int, now time.Time) (v verdict) {
 	isDeployStuck := slices.ContainsFunc(queue, func(t ticket) bool { return t.yields(Capture, now) })
 	skipsWaiters := onlyReads && (isDeployStuck || slices.ContainsFunc(queue, isFamilyClaim))
 
+	// Copies that wait for a migration must not keep out what ends it.
+	hasMigration := slices.ContainsFunc(queue, func(t ticket) bool { return t.claim == Migration })
+
 	for i, other := range queue {
-		isInTheWay := other.isHeld() || (i < position && !skipsWaiters)
+		waitsForMigration := hasMigration && (other.claim == Copy || other.claim == Capture)
+		isInTheWay := other.isHeld() || (i < position && !skipsWaiters && !waitsForMigration)
 		if !isInTheWay || other.family == own.family {
 			continue
 		}

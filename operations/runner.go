@@ -60,6 +60,8 @@ type Spec struct {
 	ClaimsLate bool
 	// IsPlanned is for a deploy or an edit that has made its plan without the claim.
 	IsPlanned bool
+	// IsMigration is for a deploy that only stands for a migration which is still running. It calls Op.Resume.
+	IsMigration bool
 
 	// Unrecorded is for work that has a record of its own, or needs none. Such an operation is forgotten when it ends.
 	Unrecorded bool

@@ -142,6 +142,9 @@ func (b *bench) testPair(firstKind, secondKind app.OperationKind) {
 	case wait:
 		got := b.expect(second, app.OperationWaiting)
 		advice := "'ltc operation cancel " + first.spec.ID + "'"
+		if firstKind == app.OperationRotation {
+			advice = "can't be cancelled"
+		}
 		if got.WaitsFor != first.spec.ID || len(got.Output) != 1 || !strings.Contains(got.Output[0], advice) {
 			b.t.Errorf("it waits for %q, and has said %q", got.WaitsFor, got.Output)
 		}
@@ -160,9 +163,7 @@ func TestCancelledWaiterLeavesTheQueue(t *testing.T) {
 		snapshot := b.start(ann, app.OperationSnapshot, "shop")
 		restore := b.start(ann, app.OperationRestore, "blog", "shop")
 		behind := b.start(ann, app.OperationSnapshot, "shop")
-		inBlog := b.start(ann, app.OperationDeploy, "blog")
 		b.expect(behind, app.OperationWaiting)
-		b.expect(inBlog, app.OperationWaiting)
 
 		if err := b.Cancel(ann, restore.spec.ID); err != nil {
 			b.t.Fatal(err)
@@ -170,7 +171,7 @@ func TestCancelledWaiterLeavesTheQueue(t *testing.T) {
 		if got := b.expect(restore, app.OperationCancelled); got.Error != "it was cancelled by ann" {
 			b.t.Errorf("got %q", got.Error)
 		}
-		for _, j := range []*job{snapshot, behind, inBlog} {
+		for _, j := range []*job{snapshot, behind} {
 			b.expect(j, app.OperationRunning)
 		}
 		if err := b.Cancel(ann, restore.spec.ID); !errors.Is(err, app.ErrConflict) {
@@ -459,5 +460,47 @@ func TestStoppingLeaderGrantsNothing(t *testing.T) {
 		if err := <-backup.result; !errors.Is(err, app.ErrUnavailable) {
 			b.t.Errorf("got %v", err)
 		}
+	})
+}
+
+func TestWaitInOneProjectHoldsNoOther(t *testing.T) {
+	inVirtualTime(t, func(b *bench) {
+		stuck := b.start(app.AdminToken(), app.OperationDeploy, "zoo")
+		both := b.start(app.AdminToken(), app.OperationRestore, "shop", "zoo")
+		deploy := b.start(bob, app.OperationDeploy, "shop")
+		b.expect(deploy, app.OperationRunning)
+
+		stuck.finish()
+		b.expect(both, app.OperationWaiting)
+		deploy.finish()
+		b.expect(both, app.OperationRunning)
+
+		next := b.start(bob, app.OperationDeploy, "shop")
+		got := b.expect(next, app.OperationWaiting)
+		if said := got.Step + strings.Join(got.Output, ""); strings.Contains(said, "restore") || strings.Contains(said, "ltc") {
+			b.t.Errorf("a user who can't see the restore was told %q", said)
+		}
+		both.finish()
+		b.expect(next, app.OperationRunning)
+	})
+}
+
+func TestMigrationOnlyKeepsCopiesWaiting(t *testing.T) {
+	inVirtualTime(t, func(b *bench) {
+		migration, err := b.Begin(b.t.Context(), Spec{Kind: app.OperationDeploy, Projects: []string{"shop"}, IsMigration: true})
+		if err != nil {
+			b.t.Fatal(err)
+		}
+		migration.Resume()
+
+		snapshot := b.start(ann, app.OperationSnapshot, "shop")
+		b.expect(snapshot, app.OperationWaiting)
+		deploy := b.start(ann, app.OperationDeploy, "shop") // it may bring the repair
+		b.expect(deploy, app.OperationRunning)
+
+		deploy.finish()
+		b.expect(snapshot, app.OperationWaiting)
+		_ = migration.End(nil)
+		b.expect(snapshot, app.OperationRunning)
 	})
 }

@@ -54,7 +54,8 @@ func (s *server) backUpVolume(c *gin.Context, r api.VolumeBackupRequest) (w work
 		return w, err
 	}
 
-	w.Spec = s.onVolumes(app.OperationBackup, c.Param("id"))
+	w.volumes = []string{c.Param("id")}
+	w.Spec = s.onVolumes(app.OperationBackup, w.volumes...)
 	w.run = copyJob(s, func(ctx context.Context, progress func(app.VolumeProgress)) (last app.VolumeProgress, err error) {
 		if r.OrArchive {
 			if b, err := s.cfg.Backups.Archive(ctx, c.Param("id")); err != nil || b.Name != "" {
@@ -82,6 +83,7 @@ func (s *server) backUp(_ *gin.Context, r api.BackupRequest) (w work[app.VolumeP
 	if err := validateBackupSources(r); err != nil {
 		return w, err
 	}
+	w.volumes = r.Volumes
 	w.Spec = s.describeBackup(r)
 	w.run = copyJob(s, func(ctx context.Context, progress func(app.VolumeProgress)) (app.VolumeProgress, error) {
 		return app.VolumeProgress{Complete: true}, s.cfg.Backups.BackUp(ctx, r, progress)

@@ -23,6 +23,9 @@ type work[T any] struct {
 	operations.Spec
 	run job[T]
 
+	// volumes has the IDs that the request names. The work is refused if one of those volumes is replaced while it waits for its turn.
+	volumes []string
+
 	cleanUp func() // if not nil, it is called after the last line of the response
 }
 
@@ -47,6 +50,7 @@ func longRunning[In, Out any](e api.Endpoint[In, Out], prepare func(*gin.Context
 			}
 		}
 
+		named := s.findVolumes(w.volumes)
 		var follower atomic.Pointer[stream]
 		readsOutput := isDetached(c) // other operations can print to this one, even after c is gone
 		w.Print = func(line string) {
@@ -73,6 +77,9 @@ func longRunning[In, Out any](e api.Endpoint[In, Out], prepare func(*gin.Context
 
 			var result Out
 			err := op.Run(func(ctx context.Context) (err error) {
+				if err := app.CheckNotReplaced(named, s.findVolumes(w.volumes)); err != nil {
+					return err
+				}
 				result, err = w.run(ctx, report)
 				return err
 			})
@@ -83,6 +90,15 @@ func longRunning[In, Out any](e api.Endpoint[In, Out], prepare func(*gin.Context
 			return send(out, visible(c, e, result))
 		})
 	})
+}
+
+// findVolumes returns the volumes that have some IDs, without spares.
+func (s *server) findVolumes(ids []string) []app.VolumeStatus {
+	if len(ids) == 0 {
+		return nil
+	}
+	isOther := func(v app.VolumeStatus) bool { return v.State == app.VolumeSpare || !slices.Contains(ids, v.ID) }
+	return slices.DeleteFunc(slices.Clone(s.cfg.Volumes.List()), isOther)
 }
 
 // operationContext returns the context for a request's operation. It ends when the caller loses access or the server stops, and unless

@@ -41,6 +41,7 @@ func (s *server) startProject(c *gin.Context, _ api.None) (w work[api.ProjectCon
 }
 
 func (s *server) removeProject(c *gin.Context, r api.ProjectRemoval) (w work[api.ProjectContents], err error) {
+	w.volumes = r.Volumes
 	w.Spec = onProject(app.OperationRemoval, c.Param("name"))
 	w.run = func(ctx context.Context, _ func(api.ProjectContents)) (api.ProjectContents, error) {
 		return s.cfg.Deploys.RemoveProject(ctx, c.Param("name"), r.Volumes)

@@ -25,7 +25,8 @@ type Snapshots interface {
 }
 
 func (s *server) takeSnapshot(c *gin.Context, r api.SnapshotRequest) (w work[app.SnapshotSet], err error) {
-	w.Spec = s.onVolumes(app.OperationSnapshot, volumeSet(c, r)...)
+	w.volumes = volumeSet(c, r)
+	w.Spec = s.onVolumes(app.OperationSnapshot, w.volumes...)
 	w.run = func(ctx context.Context, _ func(app.SnapshotSet)) (app.SnapshotSet, error) {
 		return s.cfg.Snapshots.TakeSnapshots(ctx, volumeSet(c, r), callerOf(c).Sees)
 	}
@@ -38,7 +39,8 @@ func volumeSet(c *gin.Context, r api.SnapshotRequest) []string {
 }
 
 func (s *server) rollBackVolume(c *gin.Context, r api.SnapshotRequest) (w work[app.SnapshotSet], err error) {
-	w.Spec = s.onVolumes(app.OperationRestore, volumeSet(c, r)...)
+	w.volumes = volumeSet(c, r)
+	w.Spec = s.onVolumes(app.OperationRestore, w.volumes...)
 	w.run = func(ctx context.Context, _ func(app.SnapshotSet)) (app.SnapshotSet, error) {
 		set, err := s.cfg.Snapshots.RollBackVolumes(ctx, volumeSet(c, r), c.Param("snapshot"), callerOf(c).Sees)
 		if err != nil {

@@ -160,6 +160,9 @@ func (m *Manager) recordFor(name, displayName string, t *database.Template) (rec
 		rec.Versions = []version{{DatabaseVersion: app.DatabaseVersion{Volume: rec.freeVolume("data", volumes)}}}
 	}
 
+	if kept := rec.kept(volumes); len(kept) > 0 && volumes[rec.Versions[0].Volume].ID == "" { // as after the restore of an older backup
+		rec = rec.withCurrent(kept[0])
+	}
 	if current := rec.Versions[0].Volume; volumes[current].ID == "" { // any version will do
 		rec = rec.withCurrent(version{DatabaseVersion: app.DatabaseVersion{Volume: current, Image: t.Image}})
 	}

@@ -22,6 +22,20 @@ func (m *Manager) VolumeRole(key app.VolumeKey) app.VolumeRole {
 	return rec.inStore(m.cfg.StoreID).roleOf(key.Name)
 }
 
+// CheckVolumeRemoval returns an ErrConflict for the volumes between which a database is changing. Until that is settled, the one that
+// isn't mounted may have the only copy of the data.
+func (m *Manager) CheckVolumeRemoval(key app.VolumeKey) error {
+	rec, _ := m.records.Get(key.App)
+	if rec.Change == nil || (key.Name != rec.Change.From && key.Name != rec.Versions[0].Volume) {
+		return nil
+	}
+
+	err := app.Conflict("volume %s has the data of the database %s, which is changing to another version", key, key.App)
+	return app.WithRemedies(err,
+		app.NewRemedy("says when that has ended", "service", "show", key.App),
+		app.NewRemedy("deletes the database with all of its data", "service", "remove", key.App, "--delete-data"))
+}
+
 func (r record) roleOf(volume string) app.VolumeRole {
 	switch i := slices.IndexFunc(r.Versions, func(v version) bool { return v.Volume == volume }); {
 	case r.Change != nil && slices.Contains(r.Change.Scratch, volume):

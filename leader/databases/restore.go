@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"lattice/api"
 	"lattice/api/server"
 	"lattice/app"
 	"lattice/apply/database"
+	"lattice/internal/backoff"
 	"lattice/operations"
 )
 
@@ -257,6 +259,10 @@ func (m *Manager) useVolume(ctx context.Context, key app.VolumeKey, restored []a
 // database, so the error is an ErrConflict if one is missing.
 func (m *Manager) ResumeRestore(ctx context.Context, keys []app.VolumeKey) error {
 	for _, key := range keys {
+		if err := m.awaitChange(ctx, key.App); err != nil {
+			return err
+		}
+
 		rec, _ := m.records.Get(key.App)
 		isOfDatabase := slices.ContainsFunc(rec.Versions, func(v version) bool { return v.Volume == key.Name })
 		if isOfDatabase && m.Server(key.App) == nil {
@@ -266,6 +272,20 @@ func (m *Manager) ResumeRestore(ctx context.Context, keys []app.VolumeKey) error
 		ctx := app.WithPrincipal(ctx, app.ProjectPrincipal(app.ProjectOf(key.App))) // the user's rights were checked at the start
 		if err := m.useVolume(ctx, key, keys); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// awaitChange waits until a database has finished a change of its version. If an interrupted restore has begun that, it goes on as an
+// operation of its own.
+func (m *Manager) awaitChange(ctx context.Context, name string) error {
+	ctx, cancel := context.WithTimeoutCause(operations.ForUndo(ctx), startLimit, errBusy(name))
+	defer cancel()
+
+	for m.hasChange(name) || m.cfg.Operations.IsLocked(resourceOf(name)) {
+		if !backoff.Sleep(ctx, 200*time.Millisecond) {
+			return context.Cause(ctx)
 		}
 	}
 	return nil

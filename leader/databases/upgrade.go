@@ -209,6 +209,9 @@ func (m *Manager) settle(ctx context.Context, name string, step func(string)) er
 	}
 
 	current := s.Versions[0]
+	if m.volumesOf(name)[current.Volume].ID == "" { // the server would start on an empty one, and its dump would be deleted
+		return app.Conflict("volume %s no longer exists, so the database's other volumes are left as they are", current.Key(name))
+	}
 	if err := m.handOver(name, s.Change.From, current.Volume); err != nil {
 		return err
 	}
@@ -345,5 +348,5 @@ func (m *Manager) finishChange(ctx context.Context, _ app.Operation, g goal) err
 	if current := s.Versions[0]; current.Volume != g.Volume {
 		return fmt.Errorf("it was undone, so %s runs %s on its unchanged data", g.Name, current.Image)
 	}
-	return nil
+	return m.confirmChange(ctx, g.Name, operations.FromContext(ctx).SetStep)
 }

@@ -3,6 +3,7 @@ package deploys
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +15,7 @@ import (
 type Snapshots interface {
 	BeginRelease(ctx context.Context, project string, uses []app.DataUse, unattended bool) (app.ReleaseSnapshot, func(), error)
 	ChoosePart(apps []string, all []app.ReleaseSnapshot, only []string, remedy func(part string) app.Remedy) (app.RestorePart, error)
+	VolumesOf(apps []string) []app.VolumeStatus
 	RestoreRelease(ctx context.Context, d app.Release, all []app.ReleaseSnapshot, apps []string, goBack func() error) error
 }
 
@@ -67,6 +69,10 @@ func (r *Runner) protectData(ctx context.Context, l *runningRelease, uses []app.
 		l.endData = end
 		rec.Snapshot = taken
 		rec.OnChangedData = isRetry
+		rec.DataUsers = nil
+		for _, u := range uses {
+			rec.DataUsers = append(rec.DataUsers, u.App)
+		}
 	})
 	if taken.Name == "" {
 		return nil
@@ -170,6 +176,46 @@ func earliestSnapshots(oldestFirst []record, only []string) (all []app.ReleaseSn
 		}
 	}
 	return all
+}
+
+// withoutLateSnapshots returns the snapshots that have the data of target. A volume's first snapshot is too late if an earlier release could
+// already change that volume. chosen is the result of chooseSnapshots for undone, and volumesOf returns the volumes that apps reach.
+func withoutLateSnapshots(target record, undone, chosen []record, volumesOf func(apps []string) []app.VolumeStatus) []app.ReleaseSnapshot {
+	lastRan := target.Number
+	for _, rec := range undone {
+		if rec.State == app.ReleaseSucceeded && rec.RollbackTo == target.Number {
+			lastRan = max(lastRan, rec.Number)
+		}
+	}
+
+	changedBy := map[string]int{} // the number of the first release that could change a volume, by its ID
+	for _, rec := range undone {
+		isChosen := slices.ContainsFunc(chosen, func(other record) bool { return other.Number == rec.Number })
+		if !isChosen && (rec.State != app.ReleaseSucceeded || rec.Number <= lastRan) {
+			continue
+		}
+		for _, v := range volumesOf(rec.dataUsers()) {
+			isItsOwn := v.CreatedAt.After(rec.CreatedAt) && v.CreatedAt.Before(rec.EndedAt) // target has had no data there
+			if first, isKnown := changedBy[v.ID]; !isItsOwn && (!isKnown || rec.Number < first) {
+				changedBy[v.ID] = rec.Number
+			}
+		}
+	}
+
+	inTime := slices.Clone(chosen)
+	for i, rec := range inTime {
+		isLate := func(id string) bool { return changedBy[id] != 0 && changedBy[id] < rec.Number }
+		inTime[i].Snapshot.Volumes = slices.DeleteFunc(slices.Clone(rec.Snapshot.Volumes), isLate)
+	}
+	return earliestSnapshots(inTime, nil)
+}
+
+// dataUsers returns DataUsers, or an estimate for a release of version 0.3.0.
+func (rec record) dataUsers() []string {
+	if rec.DataUsers == nil && rec.Snapshot.Name != "" {
+		return rec.Apps
+	}
+	return rec.DataUsers
 }
 
 // SnapshotsToRestore implements volumesnapshots.Releases.
@@ -283,8 +329,8 @@ func (r *Runner) restoreData(ctx context.Context, l *runningRelease, p rollback,
 	err := r.cfg.Snapshots.RestoreRelease(ctx, l.record().Release, all, p.target.Members, goBack)
 	switch isStored := r.confirmRestore(l); {
 	case err == nil:
-		l.printf("The data in %s is back at the snapshot %s from before release %d. The replaced data is kept as another snapshot.",
-			strings.Join(p.part.GoesBack, ", "), all[0].Name, p.snapshots[0].Number)
+		l.printf("The data in %s is back at %s. The replaced data is kept as another snapshot.",
+			strings.Join(p.part.GoesBack, ", "), describeSnapshots(all, p.snapshots))
 		if len(p.part.Stays) > 0 {
 			l.printf("warning: the data in %s stays as it is", strings.Join(p.part.Stays, ", "))
 		}
@@ -294,6 +340,17 @@ func (r *Runner) restoreData(ctx context.Context, l *runningRelease, p rollback,
 		return err
 	}
 	return r.saveLive(l)
+}
+
+// describeSnapshots names snapshots, with the releases before which they were taken.
+func describeSnapshots(all []app.ReleaseSnapshot, releases []record) string {
+	var texts []string
+	for _, rec := range releases {
+		if slices.ContainsFunc(all, func(s app.ReleaseSnapshot) bool { return s.Name == rec.Snapshot.Name }) {
+			texts = append(texts, fmt.Sprintf("the snapshot %s from before release %d", rec.Snapshot.Name, rec.Number))
+		}
+	}
+	return strings.Join(texts, ", or where only a later release has used it, at ")
 }
 
 // confirmRestore reports whether a rollback is done with the data, and updates its record. It asks the apps, because the record

@@ -100,3 +100,49 @@ func TestEarliestSnapshots(t *testing.T) {
 		}
 	}
 }
+
+func TestSnapshotsFromAfterAChangeAreLeftOut(t *testing.T) {
+	release := func(number int, user string, snapshotted ...string) record {
+		rec := record{DataUsers: []string{user}}
+		rec.Release = app.Release{Number: number, State: app.ReleaseSucceeded}
+		rec.CreatedAt = time.Unix(int64(100*number), 0)
+		rec.EndedAt = rec.CreatedAt.Add(time.Minute)
+		if len(snapshotted) > 0 {
+			rec.Snapshot = app.ReleaseSnapshot{Name: fmt.Sprint(number), Volumes: snapshotted}
+		}
+		return rec
+	}
+	volumesOf := func(apps []string) (all []app.VolumeStatus) {
+		for _, name := range apps {
+			for _, id := range map[string][]string{"web": {"uploads", "db"}, "mail": {"spool"}, "added": {"new"}}[name] {
+				v := app.VolumeStatus{}
+				v.ID = id
+				if id == "new" {
+					v.CreatedAt = time.Unix(230, 0)
+				}
+				all = append(all, v)
+			}
+		}
+		return all
+	}
+	back := record{Release: app.Release{Number: 3, State: app.ReleaseSucceeded, RollbackTo: 1}}
+
+	for name, c := range map[string]struct {
+		undone []record // oldest first
+		want   string
+	}{
+		"all from the start":     {[]record{release(2, "web", "uploads", "db"), release(3, "web", "uploads", "db")}, "[{2 [uploads db]}]"},
+		"one volume too late":    {[]record{release(2, "web", "uploads"), release(3, "web", "uploads", "db")}, "[{2 [uploads]}]"},
+		"all too late":           {[]record{release(2, "web"), release(3, "web", "uploads", "db")}, "[]"},
+		"another app's volume":   {[]record{release(2, "mail", "spool"), release(3, "web", "db")}, "[{2 [spool]} {3 [db]}]"},
+		"a volume that was new":  {[]record{release(2, "added"), release(3, "added", "new")}, "[{3 [new]}]"},
+		"the target ran between": {[]record{release(2, "web"), back, release(4, "web", "db")}, "[{4 [db]}]"},
+	} {
+		target := release(1, "web")
+		slices.Reverse(c.undone)
+		chosen, err := chooseSnapshots(target, c.undone)
+		if got := fmt.Sprint(withoutLateSnapshots(target, c.undone, chosen, volumesOf)); err != nil || got != c.want {
+			t.Errorf("%s: got %s and %v, want %s", name, got, err, c.want)
+		}
+	}
+}

@@ -25,17 +25,42 @@ func (r *Runner) awaitMigrations(l *runningRelease, hasLostClient bool) {
 		if hasLostClient {
 			l.printf("Waiting until %s has completed.", e.Name)
 			l.op.SetStep("Its command has ended, but " + e.Name + " is still running")
-			r.awaitExit(l, e.subject)
+			r.awaitExit(l.ctx, e.subject)
 		}
 		if r.read("", e.subject).Running {
 			l.printf("warning: %s is still running, and only goes back when it has ended. The next deploy may replace it halfway; "+
 				"'ltc stop %[1]s' stops it", e.Name)
+			r.keepCopiesOut(l.record().Release, e.subject)
 		}
 	}
 }
 
-// awaitExit waits until an app has no running instance, the release is cancelled, or deployTimeout has passed.
-func (r *Runner) awaitExit(l *runningRelease, s subject) {
+// keepCopiesOut lets backups, snapshots and forks wait for a migration that outlasts its release. It must be called while the release
+// still has its claim.
+func (r *Runner) keepCopiesOut(d app.Release, migration subject) {
+	spec := operations.Spec{
+		Kind:        app.OperationDeploy,
+		Projects:    []string{d.Project},
+		Subject:     "the migration " + migration.Name,
+		IsMigration: true,
+		Unrecorded:  true,
+	}
+	op, err := r.cfg.Operations.Begin(app.WithPrincipal(r.term, r.userOrProject(d)), spec)
+	if err != nil {
+		r.cfg.Log.Warn("can't make backups wait for a migration", "app", migration.Name, "err", err)
+		return
+	}
+
+	op.Resume()
+	op.SetStep("Its release has ended, but it is still running")
+	r.wg.Go(func() {
+		r.awaitExit(op.Context(), migration)
+		_ = op.End(nil) // it has no result
+	})
+}
+
+// awaitExit waits until an app has no running instance, ctx ends, or deployTimeout has passed.
+func (r *Runner) awaitExit(ctx context.Context, s subject) {
 	feed := r.cfg.Apps.Subscribe(changes.Key{Kind: changes.App, Name: s.Name})
 	defer feed.Close()
 
@@ -50,7 +75,7 @@ func (r *Runner) awaitExit(l *runningRelease, s subject) {
 		case <-changed:
 		case <-timeout:
 			return
-		case <-l.ctx.Done():
+		case <-ctx.Done():
 			return
 		}
 	}

@@ -61,6 +61,7 @@ type record struct {
 	Before  []formerEntry `json:"before,omitempty"`
 
 	Migrations []string          `json:"migrations,omitempty"` // see app.ReleaseRequest
+	DataUsers  []string          `json:"data_users,omitempty"` // the apps whose new versions could change data, with or without snapshots
 	Converting map[string]uint64 `json:"converting,omitempty"` // the revisions of the running apps in app.ReleaseRequest.Converting
 
 	AwaitsJob      bool `json:"awaits_job,omitempty"`      // the leader has its plan, and only that job can make it succeed

@@ -162,13 +162,17 @@ func (r *Runner) choosePart(p rollback) (app.RestorePart, error) {
 	for _, rec := range p.snapshots {
 		changed = append(changed, rec.Apps...)
 	}
+	for _, rec := range p.undone {
+		changed = append(changed, rec.DataUsers...)
+	}
 	changed = slices.DeleteFunc(changed, func(name string) bool { return !slices.Contains(p.target.Members, name) })
 
 	remedy := func(part string) app.Remedy {
 		number := strconv.Itoa(p.target.Number)
 		return app.NewRemedy("rolls back that part", "rollback", "--project", p.Project, number, "--restore-data", "--only", part)
 	}
-	return r.cfg.Snapshots.ChoosePart(changed, earliestSnapshots(p.snapshots, nil), p.Only, remedy)
+	snapshots := withoutLateSnapshots(p.target, p.undone, p.snapshots, r.cfg.Snapshots.VolumesOf)
+	return r.cfg.Snapshots.ChoosePart(changed, snapshots, p.Only, remedy)
 }
 
 // findUndone sets p.undone, and returns the changes that the rollback takes back, newest first.

@@ -331,6 +331,9 @@ func (m *Manager) copyData(ctx context.Context, o order) (app.Project, error) {
 		earlier := slices.DeleteFunc(slices.Clone(p.Fork.Data), func(old app.ForkedData) bool { // the fork keeps these volumes
 			return slices.ContainsFunc(copied.Data, func(d app.ForkedData) bool { return d.To == old.To })
 		})
+		if p.Fork.DataAt.IsZero() { // these were only planned, perhaps before the parent's upgrade
+			earlier = nil
+		}
 		p.Fork.Source = o.project.Fork.Source
 		p.Fork.Data = slices.Concat(earlier, copied.Data)
 		p.Fork.DataAt = copied.At

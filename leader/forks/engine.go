@@ -157,8 +157,10 @@ func (m *Manager) Exec(ctx context.Context, name string, c app.AppCommand) error
 
 // pruneImports deletes the earlier data that imports have kept in a running database of a fork. A scrub command doesn't know of it.
 func (m *Manager) pruneImports(ctx context.Context, a app.App) error {
-	if len(a.WrittenData(0)) == 0 {
-		return nil
+	s, err := m.cfg.Scheduler.Status(a.Name)
+	hasCompleted := slices.ContainsFunc(s.Instances, app.Instance.Succeeded) // a migration has no server
+	if err != nil || hasCompleted || len(a.WrittenData(0)) == 0 {
+		return err
 	}
 
 	ctx, cancel := context.WithTimeout(context.WithValue(ctx, ownWorkKey{}, app.ProjectOf(a.Name)), commandTimeout)

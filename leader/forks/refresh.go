@@ -8,6 +8,7 @@ import (
 
 	"lattice/app"
 	"lattice/app/fork"
+	"lattice/operations"
 )
 
 // saved is what a fork had before a refresh. The scrub runs with the parent's apps and secrets, because an editor of only the fork
@@ -30,6 +31,10 @@ func (m *Manager) Refresh(ctx context.Context, name string, source app.ForkSourc
 	if p.Fork.Source.Empty || !source.HasData() {
 		return app.ForkStatus{}, app.Invalid("only a fork with its parent's secrets can be refreshed, and only with data: "+
 			"remove %s, and create it again", name)
+	}
+
+	if err := m.checkRefresh(name, p.Fork); err != nil { // before the fork's state can make prepare fail for another reason
+		return app.ForkStatus{}, err
 	}
 
 	before := p.Fork
@@ -83,8 +88,9 @@ func (m *Manager) Refresh(ctx context.Context, name string, source app.ForkSourc
 func (m *Manager) checkRefresh(name string, seen *app.Fork) error {
 	rec, _ := m.records.Get(name)
 	isDeploying := slices.ContainsFunc(m.cfg.Deploys.Releases(name), func(d app.Release) bool { return !d.Ended() })
+	isReplacingData := m.cfg.Operations.IsClaimed(name, operations.Data)
 	switch {
-	case !seen.IsSettled() || isDeploying || m.cfg.Scheduler.Project(name).Fork != seen:
+	case !seen.IsSettled() || isDeploying || isReplacingData || m.cfg.Scheduler.Project(name).Fork != seen:
 		return app.Conflict("the fork %s is being changed: try again when that has ended", name)
 	case !rec.Complete:
 		return app.WithRemedies(app.Conflict("the fork %s was never created", name),

@@ -152,19 +152,30 @@ func (k *Keeper) checkSameDatabases(a app.App) error {
 func (k *Keeper) ChoosePart(
 	names []string, all []app.ReleaseSnapshot, only []string, remedy func(part string) app.Remedy,
 ) (app.RestorePart, error) {
+	return app.ChooseRestorePart(k.withDependencies(names), k.volumes.List(), all, only, remedy)
+}
+
+// VolumesOf returns the volumes that the apps with these names mount, or reach through the apps that they depend on.
+func (k *Keeper) VolumesOf(names []string) []app.VolumeStatus {
+	apps := k.withDependencies(names)
+	return slices.DeleteFunc(k.volumes.List(), func(v app.VolumeStatus) bool {
+		return !slices.ContainsFunc(apps, func(a app.App) bool { return slices.Contains(v.Apps, a.Name) })
+	})
+}
+
+func (k *Keeper) withDependencies(names []string) (apps []app.App) {
 	find := func(name string) app.App {
 		s, _ := k.sched.Status(name) // an app that is gone needs nothing, and writes nothing
 		return s.App
 	}
 	needsOf := func(name string) []string { return new(find(name)).Needs() }
 
-	var apps []app.App
 	for _, name := range names {
 		for _, other := range append(app.DataUse{App: name, Needs: needsOf(name)}.Dependencies(needsOf), name) {
 			apps = append(apps, find(other))
 		}
 	}
-	return app.ChooseRestorePart(apps, k.volumes.List(), all, only, remedy)
+	return apps
 }
 
 // volumesOf returns the volumes of s that still exist. It fails if one of them lacks the snapshot, because restoring

@@ -17,7 +17,7 @@ func (s *source) problem(since time.Time) app.Problem {
 		What:    "can't back up " + s.Source(),
 		Error:   app.VolumeBackupPlan{}.WithResult(s.err, since).Error,
 		Since:   since,
-		Apps:    s.apps,
+		Apps:    s.chosen.Apps,
 		Project: s.Project,
 		Rule:    app.AlertBackup,
 		Advice:  "tries again now",

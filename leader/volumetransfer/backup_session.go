@@ -217,18 +217,16 @@ func (sh *share) conduct(ctx context.Context, link sessions.Conn, waiting <-chan
 	return nil
 }
 
-// checkNotReplaced returns an error if a restore has set one of the volumes aside since the backup began. Its old data must not become
-// the newest backup under its former name.
+// checkNotReplaced returns an error if a restore or an upgrade has replaced one of the volumes since the backup began. Its old data must
+// not become the newest backup.
 func (sh *share) checkNotReplaced() error {
+	var chosen []app.VolumeStatus
 	for _, s := range sh.sources {
-		if s.volumeID == "" {
-			continue
-		}
-		if v, err := sh.vc.volumes.Find(s.volumeID, app.VolumeKey{}); err == nil && v.VolumeKey != s.Volume {
-			return app.Conflict("volume %s was replaced during the backup: try again", s.Volume)
+		if s.volumeID != "" {
+			chosen = append(chosen, s.chosen)
 		}
 	}
-	return nil
+	return app.CheckNotReplaced(chosen, sh.vc.volumes.List())
 }
 
 // holdAll stops the instances that use volumes, until release is called.

@@ -150,7 +150,7 @@ func repositoryName(project string) string {
 type source struct {
 	app.VolumeBackup
 	volumeID  string
-	apps      []string // that have the volume
+	chosen    app.VolumeStatus // the volume as it was when the backup began
 	directory app.Volume
 	retention app.VolumeBackupPlan // for a planned backup
 
@@ -234,7 +234,7 @@ func (b *Backups) sources(req api.BackupRequest) (all []*source) {
 		isInFork := b.vc.sched.Project(app.ProjectOf(v.Owner())).Fork != nil
 		inScope := covers(v.Owner()) && v.IsCurrent() && !isInFork && mayHaveData(v, b.vc.sched.Status)
 		if exists && (slices.Contains(req.Volumes, v.ID) || inScope) {
-			s := &source{volumeID: v.ID, apps: v.Apps}
+			s := &source{volumeID: v.ID, chosen: v}
 			s.Volume = v.VolumeKey
 			s.Project = app.ProjectOf(v.Owner())
 			s.Cell = v.Cell

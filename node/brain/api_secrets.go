@@ -82,6 +82,6 @@ func (l *leader) openServices() (err error) {
 	if err != nil {
 		return err
 	}
-	l.sched.Volumes().SetDatabaseRoles(l.databases.VolumeRole)
+	l.sched.Volumes().SetDatabases(l.databases)
 	return nil
 }

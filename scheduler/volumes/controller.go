@@ -49,13 +49,21 @@ type Controller struct {
 	state *State
 	cfg   Config
 
-	databaseRoles atomic.Pointer[func(app.VolumeKey) app.VolumeRole]
+	databases atomic.Pointer[Databases]
 }
 
-// SetDatabaseRoles lets the records of managed databases decide the roles of their volumes. role returns "" for other volumes, and must
-// not call the scheduler.
-func (vc *Controller) SetDatabaseRoles(role func(app.VolumeKey) app.VolumeRole) {
-	vc.databaseRoles.Store(&role)
+// Databases has what the records of managed databases say about volumes. Its methods must not call the scheduler or the Controller.
+type Databases interface {
+	// VolumeRole returns "" for a volume that belongs to no managed database.
+	VolumeRole(app.VolumeKey) app.VolumeRole
+
+	// CheckVolumeRemoval returns an error if a database needs a volume that no instance mounts right now.
+	CheckVolumeRemoval(app.VolumeKey) error
+}
+
+// SetDatabases lets managed databases decide about their volumes.
+func (vc *Controller) SetDatabases(d Databases) {
+	vc.databases.Store(&d)
 }
 
 // NewController returns a Controller for state. It starts no goroutine.

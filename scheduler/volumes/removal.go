@@ -17,7 +17,8 @@ func (vc *Controller) RemoveVolume(ctx context.Context, id string) error {
 	defer vc.cfg.WriteMu.Unlock()
 
 	vc.cfg.Mu.Lock()
-	v, ok := vc.state.records[id]
+	v, isKnown := vc.state.records[id]
+	ok := isKnown
 	if !ok {
 		v, ok = vc.state.findSpareVolume(id)
 	}
@@ -41,6 +42,11 @@ func (vc *Controller) RemoveVolume(ctx context.Context, id string) error {
 			app.NewRemedy("ends it", "task", "remove", task))
 	case user != "" && !v.Removing:
 		return app.Conflict("volume %s is in use by %s: stop it first, or scale it down", v.VolumeKey, user)
+	}
+	if databases := vc.databases.Load(); databases != nil && isKnown && !v.Removing {
+		if err := (*databases).CheckVolumeRemoval(v.VolumeKey); err != nil {
+			return err
+		}
 	}
 
 	c := app.StoreChange{PutVolumes: []app.StoredVolume{v}}

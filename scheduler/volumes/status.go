@@ -14,10 +14,10 @@ import (
 // List returns all named volumes, sorted by app, name and index.
 func (vc *Controller) List() []app.VolumeStatus {
 	all := vc.statuses()
-	role := vc.databaseRoles.Load()
+	databases := vc.databases.Load()
 	for i, v := range all {
-		if role != nil && v.Replaced == nil {
-			v.Role = (*role)(v.VolumeKey)
+		if databases != nil && v.Replaced == nil {
+			v.Role = (*databases).VolumeRole(v.VolumeKey)
 		}
 		all[i].Role = app.RoleOf(v, v.Role)
 	}

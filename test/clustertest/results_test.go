@@ -84,6 +84,10 @@ func newCheckedShop(t *testing.T) *checkedShop {
 	c.Program("site", site)
 
 	check(t, c.up("200"))
+	c.Wait("the site answers", func() bool { // 'up' returns as soon as it has started
+		status, _ := c.Get("web-shop", "/")
+		return status == http.StatusOK
+	})
 	return c
 }
 
@@ -174,6 +178,11 @@ func (c *checkedShop) testCancelledMigrationGoesBackLater() {
 	_, forked := c.CreateFork(c.t.Context(), "shop", app.ForkRequest{Name: "copy"})
 	if !errors.Is(restarted, app.ErrConflict) || !errors.Is(forked, app.ErrConflict) {
 		c.t.Errorf("a restart has ended with %v, and a fork with %v", restarted, forked)
+	}
+
+	isForMigration := func(o app.Operation) bool { return !o.Ended() && o.Subject == "the migration migrate.shop" }
+	if all := must(c.Operations(c.t.Context()))(c.t); !slices.ContainsFunc(all, isForMigration) {
+		c.t.Errorf("nothing keeps backups waiting for the migration: %v", all)
 	}
 
 	c.Brain.Stop()
