@@ -44,11 +44,16 @@ var meetings = map[Claim]map[Claim]outcome{
 	Planned: {Deploy: refuse, Planned: refuse, Edit: wait, Data: refuse, Copy: wait, Capture: wait, Stop: refuse, Removal: refuse},
 	Edit:    {Deploy: wait, Planned: wait, Edit: proceed, Data: wait, Copy: proceed, Capture: wait, Stop: wait, Removal: wait},
 	Data:    {Deploy: wait, Planned: wait, Edit: wait, Data: wait, Copy: wait, Capture: wait, Stop: wait, Removal: wait},
-	Copy:    {Deploy: wait, Planned: wait, Edit: wait, Data: wait, Copy: proceed, Capture: proceed, Stop: wait, Removal: wait, Migration: wait},
-	Capture: {Deploy: wait, Planned: wait, Edit: wait, Data: wait, Copy: proceed, Capture: proceed, Stop: wait, Removal: wait, Migration: wait},
+	Copy:    forCopies,
+	Capture: forCopies,
 	Stop:    {Deploy: cancel, Planned: cancel, Edit: cancel, Data: wait, Copy: proceed, Capture: wait, Stop: wait, Removal: wait},
 	Removal: {Deploy: cancel, Planned: cancel, Edit: cancel, Data: wait, Copy: wait, Capture: wait, Stop: wait, Removal: wait},
 	Drill:   {Drill: refuse},
+}
+
+// forCopies is the row of meetings for the claims that only read data.
+var forCopies = map[Claim]outcome{
+	Deploy: wait, Planned: wait, Edit: wait, Data: wait, Copy: proceed, Capture: proceed, Stop: wait, Removal: wait, Migration: wait,
 }
 
 // StuckAfter is how long a change of apps can keep a copy of the data waiting. A deploy may hang for hours, and must not starve backups.

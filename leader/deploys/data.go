@@ -178,8 +178,8 @@ func earliestSnapshots(oldestFirst []record, only []string) (all []app.ReleaseSn
 	return all
 }
 
-// withoutLateSnapshots returns the snapshots that have the data of target. A volume's first snapshot is too late if an earlier release could
-// already change that volume. chosen is the result of chooseSnapshots for undone, and volumesOf returns the volumes that apps reach.
+// withoutLateSnapshots returns the snapshots that have the data of target. A volume's first snapshot is too late if an earlier release
+// could already change that volume. chosen is the result of chooseSnapshots for undone, and volumesOf returns what apps can reach.
 func withoutLateSnapshots(target record, undone, chosen []record, volumesOf func(apps []string) []app.VolumeStatus) []app.ReleaseSnapshot {
 	lastRan := target.Number
 	for _, rec := range undone {
