@@ -162,6 +162,9 @@ func (a *Agent) handleShortage(ctx context.Context, victim *instance, victimByte
 		a.cfg.Log.Warn("the cell has run out of memory", "killed", victim.assignment().App.Name)
 		short.began = time.Now()
 		short.culprit = nil
+	}
+	if !slices.Contains(a.allInstances(), short.culprit) { // a culprit that was removed can't have caused this kill
+		short.culprit = nil
 		short.growth = minGrowth(a.cfg.Memory())
 	}
 	short.at = time.Now()

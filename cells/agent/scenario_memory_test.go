@@ -95,6 +95,27 @@ func TestBlameMovesToALargerLeak(t *testing.T) {
 	})
 }
 
+func TestRemovedLeakLeavesTheBlameToTheNextOne(t *testing.T) {
+	scenario(t, func(c *cell) {
+		c.limitMemory()
+		first := c.run("first")
+		second := c.run("second")
+		victim := c.run("victim")
+		time.Sleep(2 * app.StableTime)
+
+		first.process().UseMemory(700 * mib)
+		victim.process().KillForMemory()
+		c.await("the first leak is blamed", first.isBlamed)
+		first.remove()
+		time.Sleep(10 * time.Second)
+
+		victim.awaitStart(2)
+		second.process().UseMemory(600 * mib)
+		victim.process().KillForMemory()
+		c.await("the second leak is blamed", second.isBlamed)
+	})
+}
+
 func (p *placement) diesFirst() bool { return p.process().OOMScore() > 0 }
 
 func TestSlowLeakDiesBeforeALargerApp(t *testing.T) {
