@@ -109,6 +109,8 @@ type QuotaChange struct {
 	VolumeMB        *int `json:"volume_mb,omitempty"`         // MiB, or NoLimit
 	ImageMB         *int `json:"image_mb,omitempty"`          // MiB, or NoLimit
 	DefaultMemoryMB *int `json:"default_memory_mb,omitempty"` // NoLimit means Lattice's default
+	BuildMemoryMB   *int `json:"build_memory_mb,omitempty"`   // likewise
+	BuildDiskMB     *int `json:"build_disk_mb,omitempty"`     // likewise
 }
 
 // Apply returns p with the change.
@@ -127,10 +129,15 @@ func (c QuotaChange) Apply(p app.Project) app.Project {
 	set(&p.Quota.VolumeMB, c.VolumeMB)
 	set(&p.Quota.ImageMB, c.ImageMB)
 
-	if mb := c.DefaultMemoryMB; mb != nil && *mb == NoLimit {
-		p.DefaultMemoryMB = 0
-	} else if mb != nil {
-		p.DefaultMemoryMB = *mb
+	setDefault := func(mb, to *int) {
+		if to != nil && *to == NoLimit {
+			*mb = 0
+		} else if to != nil {
+			*mb = *to
+		}
 	}
+	setDefault(&p.DefaultMemoryMB, c.DefaultMemoryMB)
+	setDefault(&p.BuildMemoryMB, c.BuildMemoryMB)
+	setDefault(&p.BuildDiskMB, c.BuildDiskMB)
 	return p
 }

@@ -271,6 +271,7 @@ var (
 	ListSecrets = declare[None, []app.Secret]("secrets.listSecrets", "GET /secrets", Operation{
 		Role:    Viewers,
 		Scope:   ByFilter,
+		Deploys: true,
 		Summary: "List secrets",
 		Returns: "The secrets without their content, sorted by name.",
 	}).filtered(byName(func(v app.Secret) string { return v.Name }))
@@ -323,6 +324,7 @@ var (
 	CreateService = declare[DatabaseRequest, app.Service]("secrets.createService", "POST /services/:name", Operation{
 		Role:    Editors,
 		Scope:   ByName,
+		Deploys: true,
 		Summary: "Create a database from a template",
 		Returns: "The service, without its credentials. Its app is still starting.",
 	})

@@ -7998,6 +7998,10 @@ components:
         heir:
           description: '`heir` is the database that has taken over `variable` from one that was unbound, if any. It also keeps its own variable.'
           type: string
+    BoundVariables:
+      description: BoundVariables has the managed databases of a project's apps, by the app's unique name and then by the binding's variable. The databases' names lack the project.
+      type: object
+      additionalProperties: {type: object, additionalProperties: {type: string}}
     Brain:
       description: A Brain is the leader's view of a brain in the cluster.
       type: object
@@ -8842,6 +8846,10 @@ components:
           description: sorted by name.
           type: array
           items: {$ref: '#/components/schemas/ComposeDependency'}
+        schedules:
+          description: when it runs, if the file has it as a job.
+          type: array
+          items: {$ref: '#/components/schemas/JobSchedule'}
         one_off:
           description: '`one_off` marks a container of ''compose run'', which runs once, alongside the service''s own containers.'
           type: boolean
@@ -11092,6 +11100,16 @@ components:
         reset:
           description: the user exists, and accepting replaces their token and password.
           type: boolean
+    JobSchedule:
+      description: A JobSchedule is an entry in the triggers of a Compose job.
+      type: object
+      properties:
+        cron:
+          description: as in Schedule.
+          type: string
+        zone:
+          description: likewise.
+          type: string
     JoinRequest:
       description: A JoinRequest asks to admit a cell to the cluster.
       type: object
@@ -12958,6 +12976,12 @@ components:
         default_memory_mb:
           description: 'MiB, for apps without a limit under a memory quota; 0: 128.'
           type: integer
+        build_memory_mb:
+          description: 'MiB, for builds that don''t choose; 0: see BuildRequest.WithLimitsOf.'
+          type: integer
+        build_disk_mb:
+          description: 'MiB, likewise; 0: 8192.'
+          type: integer
         volume_settings:
           description: the settings for all volumes in the project.
           $ref: '#/components/schemas/VolumeSettings'
@@ -13109,6 +13133,9 @@ components:
           description: '`provided` has the values that Lattice gives to deploys, such as LATTICE_URL_WEB. They are never stored.'
           type: object
           additionalProperties: {type: string}
+        bound:
+          description: the project's bindings, whose variables are among the provided ones.
+          $ref: '#/components/schemas/BoundVariables'
     Protection:
       description: Protection describes the least protected of a project's volumes and mounted directories.
       type: object
@@ -13258,6 +13285,12 @@ components:
           type: integer
         default_memory_mb:
           description: -1 means Lattice's default.
+          type: integer
+        build_memory_mb:
+          description: likewise.
+          type: integer
+        build_disk_mb:
+          description: likewise.
           type: integer
     QuotaUsage:
       description: QuotaUsage is the resource usage that counts against a Quota.
@@ -14628,6 +14661,9 @@ components:
         task:
           description: the template for the tasks, which are named NAME-1, NAME-2, ….
           $ref: '#/components/schemas/Task'
+        job:
+          description: the app that declares the schedule as a Compose job, if any; the schedule follows that app.
+          type: string
         created_at:
           description: When it was created.
           type: string

@@ -2,7 +2,11 @@ package app
 
 import (
 	"cmp"
+	"maps"
 	"slices"
+	"strings"
+
+	"lattice/app/vcap"
 )
 
 // A ServiceLookup returns a service by its name within a project.
@@ -74,4 +78,48 @@ func (a App) withFixedVariables(get ServiceLookup) (App, error) {
 // isSame reports whether a user would ask for b and other in the same words.
 func (b ServiceBinding) isSame(other ServiceBinding) bool {
 	return b.Service == other.Service && b.Name == other.Name
+}
+
+// ReferencedVariables returns the sorted variables of bindings that the app's environment, command and pre_start hooks refer to.
+// See vcap.References.
+func (a App) ReferencedVariables() []string {
+	texts := slices.Concat(a.Command, a.Args, slices.Collect(maps.Values(a.Env)))
+	for _, hook := range a.PreStart {
+		texts = slices.Concat(texts, hook.Command, slices.Collect(maps.Values(hook.Env)))
+	}
+	return vcap.Referenced(texts...)
+}
+
+// BoundVariables has the managed databases of a project's apps, by the app's unique name and then by the binding's variable. The
+// databases' names lack the project.
+type BoundVariables map[string]map[string]string
+
+// Only returns the one database that apps have in a variable. Otherwise the ErrInvalid says how to choose one for client.
+func (b BoundVariables) Only(variable, client string) (service string, err error) {
+	var found []string
+	for _, services := range b {
+		if name := services[variable]; name != "" && !slices.Contains(found, name) {
+			found = append(found, name)
+		}
+	}
+	slices.Sort(found)
+
+	switch len(found) {
+	case 1:
+		return found[0], nil
+	case 0:
+		return "", Invalid("%s uses ${%s}, but no database is bound under that name: bind one with 'ltc service bind', "+
+			"or add it to depends_on", client, variable)
+	}
+	return "", Invalid("%s uses ${%s}, which means %s in different apps: choose one with 'ltc service bind'",
+		client, variable, strings.Join(found, " or "))
+}
+
+// Of returns the sorted variables that any of some apps has.
+func (b BoundVariables) Of(apps []string) (variables []string) {
+	for _, name := range apps {
+		variables = slices.AppendSeq(variables, maps.Keys(b[name]))
+	}
+	slices.Sort(variables)
+	return slices.Compact(variables)
 }

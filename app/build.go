@@ -15,8 +15,9 @@ import (
 const (
 	DefaultBuildMemoryMB = 1024
 	DefaultBuildDiskMB   = 8192
-	minBuildMemoryMB     = 128 // the least to which SizedFor lowers the defaults
-	minQuotaBuildMB      = 256 // the least to which WithinQuota lowers the memory
+	maxSharedBuildMB     = 8192 // the most memory that a build gets without asking
+	minBuildMemoryMB     = 128  // the least to which SizedFor lowers the defaults
+	minQuotaBuildMB      = 256  // the least to which WithinQuota lowers the memory
 	minBuildDiskMB       = 32
 	DefaultBuildTimeout  = 30 * time.Minute
 	MaxProjectBuilds     = 8 // concurrent builds by users other than admins; further builds wait
@@ -128,6 +129,12 @@ type BuilderConfig struct {
 
 	MemoryMB int `json:"memory_mb"`
 	DiskMB   int `json:"disk_mb"`
+}
+
+// AdviceOnLimit says how to raise the build's limit for a resource, which is memory or disk.
+func (c BuilderConfig) AdviceOnLimit(resource string) string {
+	project := cmp.Or(c.Project, DefaultProject)
+	return fmt.Sprintf("--%s-mb of 'ltc image build', or for all builds with 'ltc project quota %s --build-%[1]s SIZE'", resource, project)
 }
 
 // A BuildResult is the outcome of a build.
@@ -244,6 +251,23 @@ func (p *problems) buildInputs(b Build) {
 var buildContext = lazyRegexp(`^(docker-image://[[:graph:]]+|local:[0-9]{1,3})$`)
 
 var buildSecretID = lazyRegexp(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$`)
+
+// WithLimitsOf returns r with the limits of a project in place of those that it leaves open. If the project has none for memory, and no
+// quota either, r prefers half of what is free on the emptiest cell.
+func (r BuildRequest) WithLimitsOf(p Project, cells []Cell) BuildRequest {
+	share := DefaultBuildMemoryMB
+	hasQuota := p.Quota.MemoryMB != nil || p.SharedQuota.MemoryMB != nil
+	for _, c := range cells {
+		if c.State == CellAlive && !c.Draining && c.HostStatus != nil && !hasQuota {
+			freeMB := min(c.Capacity.MemoryMB-c.Used.MemoryMB, c.HostStatus.MemoryFreeMB)
+			share = max(share, min(freeMB/2, maxSharedBuildMB))
+		}
+	}
+
+	r.PreferredMemoryMB = cmp.Or(r.PreferredMemoryMB, p.BuildMemoryMB, share)
+	r.DiskMB = cmp.Or(r.DiskMB, p.BuildDiskMB)
+	return r
+}
 
 // WithinQuota lowers PreferredMemoryMB, if set, to the memory remaining in the quotas of r's project. projects must
 // include their usage.

@@ -59,3 +59,30 @@ func TestBuildsShareCachesOnlyWithTheSameRights(t *testing.T) {
 		t.Errorf("got %v", all)
 	}
 }
+
+func TestBuildsGetAShareOfTheFreeMemory(t *testing.T) {
+	cell := func(capacityMB, usedMB, availableMB int) app.Cell {
+		c := app.Cell{State: app.CellAlive, HostStatus: &app.HostStatus{MemoryFreeMB: availableMB}}
+		c.Capacity.MemoryMB = capacityMB
+		c.Used.MemoryMB = usedMB
+		return c
+	}
+	large := []app.Cell{cell(2000, 0, 2000), cell(16000, 4000, 14000)}
+
+	for name, c := range map[string]struct {
+		project app.Project
+		cells   []app.Cell
+		want    int
+	}{
+		"the emptiest cell":    {app.Project{}, large, 6000},
+		"apps without a limit": {app.Project{}, []app.Cell{cell(16000, 0, 5000)}, 2500},
+		"a small cell":         {app.Project{}, large[:1], app.DefaultBuildMemoryMB},
+		"a huge cell":          {app.Project{}, []app.Cell{cell(99000, 0, 99000)}, 8192},
+		"a quota":              {app.Project{Quota: app.Quota{MemoryMB: new(9000)}}, large, app.DefaultBuildMemoryMB},
+		"the project's limit":  {app.Project{BuildMemoryMB: 512}, large, 512},
+	} {
+		if got := (app.BuildRequest{}).WithLimitsOf(c.project, c.cells).PreferredMemoryMB; got != c.want {
+			t.Errorf("%s: got %d MiB, want %d", name, got, c.want)
+		}
+	}
+}

@@ -22,12 +22,44 @@ type ComposeOrigin struct {
 
 	DependsOn []ComposeDependency `json:"depends_on,omitempty"` // sorted by name
 
+	Schedules []JobSchedule `json:"schedules,omitempty"` // when it runs, if the file has it as a job
+
 	// OneOff marks a container of 'compose run', which runs once, alongside the service's own containers.
 	OneOff     bool `json:"one_off,omitempty"`
 	AutoRemove bool `json:"auto_remove,omitempty"` // the brain removes the one-off container on exit
 	// Attached makes the cell keep the container's first output for a sessions.KindAttach. The container's input is
 	// closed when that session ends.
 	Attached bool `json:"attached,omitempty"`
+}
+
+// MaxJobSchedules limits the length of ComposeOrigin.Schedules.
+const MaxJobSchedules = 8
+
+// A JobSchedule is an entry in the triggers of a Compose job.
+type JobSchedule struct {
+	Cron     string `json:"cron"`           // as in Schedule
+	TimeZone string `json:"zone,omitempty"` // likewise
+}
+
+// JobSchedules returns the schedules that run a as a job, without their status. The first has the app's name, and the others NAME-at2 and
+// so on. Their tasks have the rights that all editors of the project have.
+func (a *App) JobSchedules() (all []Schedule) {
+	short, project := SplitName(a.Name)
+	for i, times := range a.Origin.Schedules {
+		s := Schedule{Name: a.Name, Cron: times.Cron, TimeZone: times.TimeZone, Concurrency: ForbidConcurrent}
+		if i > 0 {
+			s.Name = JoinName(fmt.Sprintf("%s-at%d", short, i+1), project)
+		}
+
+		s.Task.As = a.Name
+		s.Task.App.Command = a.Command
+		s.Task.App.Args = a.Args
+		s = s.WithDefaults()
+		s.Task = s.Task.For(ProjectPrincipal(project))
+		s.Job = a.Name
+		all = append(all, s)
+	}
+	return all
 }
 
 // A ComposeDependency is an entry in the depends_on of a service.
@@ -47,7 +79,12 @@ func (o ComposeOrigin) String() string {
 	if o.Service == "" {
 		return "none"
 	}
-	return fmt.Sprintf("%s in %s", o.Service, cmp.Or(strings.Join(o.Files, ", "), "a Compose file"))
+
+	text := fmt.Sprintf("%s in %s", o.Service, cmp.Or(strings.Join(o.Files, ", "), "a Compose file"))
+	for _, s := range o.Schedules {
+		text += ", run at " + strings.TrimSpace(s.Cron+" "+s.TimeZone)
+	}
+	return text
 }
 
 // ServiceName returns the name of the app's Compose service, or else the app's name without the project.
@@ -69,6 +106,13 @@ func (p *problems) origin(o ComposeOrigin) {
 	names := append([]string{o.Service, o.ContainerName, o.Image}, o.Files...)
 	for _, d := range o.DependsOn {
 		names = append(names, d.Service, d.Condition)
+	}
+
+	for _, s := range o.Schedules {
+		names = append(names, s.Cron, s.TimeZone)
+	}
+	if len(o.Schedules) > MaxJobSchedules {
+		p.add("the job has %d schedules: the limit is %d", len(o.Schedules), MaxJobSchedules)
 	}
 
 	size := len(strings.Join(names, " "))

@@ -23,6 +23,7 @@ func (a App) WithDefaults() App {
 	a.Origin.Files = slices.Clone(a.Origin.Files)
 	a.Origin.Labels = maps.Clone(a.Origin.Labels)
 	a.Origin.DependsOn = slices.Clone(a.Origin.DependsOn)
+	a.Origin.Schedules = slices.Clone(a.Origin.Schedules)
 	a.Ports = slices.Clone(a.Ports)
 	a.StopBefore = sortedUnique(a.StopBefore)
 	a.SleepPaths = sortedUnique(a.SleepPaths)

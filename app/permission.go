@@ -67,6 +67,9 @@ type Project struct {
 	SharedQuota     SharedQuota `json:"shared_quota,omitzero"`
 	DefaultMemoryMB int         `json:"default_memory_mb,omitempty"` // MiB, for apps without a limit under a memory quota; 0: 128
 
+	BuildMemoryMB int `json:"build_memory_mb,omitempty"` // MiB, for builds that don't choose; 0: see BuildRequest.WithLimitsOf
+	BuildDiskMB   int `json:"build_disk_mb,omitempty"`   // MiB, likewise; 0: DefaultBuildDiskMB
+
 	VolumeSettings VolumeSettings `json:"volume_settings,omitzero"` // the settings for all volumes in the project
 
 	Follow Follow `json:"follow,omitzero"` // the default for apps that have no such settings of their own
@@ -105,6 +108,12 @@ func (p Project) Validate() error {
 
 	if mb := p.DefaultMemoryMB; mb != 0 && (mb < MinMemoryMB || mb > MaxSizeMB) {
 		return Invalid("invalid default memory limit of %d MiB: use %d to %d", mb, MinMemoryMB, MaxSizeMB)
+	}
+
+	for _, mb := range []int{p.BuildMemoryMB, p.BuildDiskMB} {
+		if mb != 0 && (mb < minBuildMemoryMB || mb > MaxSizeMB) {
+			return Invalid("invalid limit of %d MiB for builds: use %d to %d", mb, minBuildMemoryMB, MaxSizeMB)
+		}
 	}
 
 	sharesStorage := p.SharedQuota.Volumes != nil || p.SharedQuota.VolumeMB != nil || p.SharedQuota.ImageMB != nil

@@ -34,6 +34,8 @@ type Schedule struct {
 
 	// Fields below are set by the brain.
 
+	Job string `json:"job,omitempty"` // the app that declares the schedule as a Compose job, if any; the schedule follows that app
+
 	CreatedAt time.Time     `json:"created_at"`
 	LastAt    time.Time     `json:"last_at,omitzero"`  // latest scheduled time that was handled
 	NextAt    time.Time     `json:"next_at,omitzero"`  // zero: never

@@ -26,6 +26,8 @@ type ProjectVariables struct {
 
 	// Provided has the values that Lattice gives to deploys, such as LATTICE_URL_WEB. They are never stored.
 	Provided map[string]string `json:"provided,omitempty"`
+
+	Bound BoundVariables `json:"bound,omitempty"` // the project's bindings, whose variables are among the provided ones
 }
 
 // A Variable is a value of a project, which a user has set or a local deploy has used.
@@ -134,10 +136,11 @@ func (p ProjectVariables) List() []Variable {
 	return list
 }
 
-// Clone returns a deep copy of p, whose maps aren't nil, except for Provided.
+// Clone returns a deep copy of p, whose maps aren't nil, except for Provided. Bound is shared.
 func (p ProjectVariables) Clone() ProjectVariables {
 	next := ProjectVariables{Values: map[string]Variable{}, Remembered: map[string]Remembered{}}
 	next.Provided = maps.Clone(p.Provided)
+	next.Bound = p.Bound
 	next.Removed = map[string]Variable{}
 	maps.Copy(next.Removed, p.Removed)
 	maps.Copy(next.Values, p.Values)

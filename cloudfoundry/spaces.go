@@ -356,6 +356,8 @@ func (c *call) removeSpace(s spaceRecord) error {
 	reset := api.ProjectChange{Disallow: app.Permissions(), Egress: &app.Egress{Allow: []app.EgressRule{{To: "any"}}}}
 	none := new(api.NoLimit)
 	reset.Quota = &api.QuotaChange{MemoryMB: none, Instances: none, Volumes: none, VolumeMB: none, ImageMB: none, DefaultMemoryMB: none}
+	reset.Quota.BuildMemoryMB = none
+	reset.Quota.BuildDiskMB = none
 	reset.SharedQuota = &app.SharedQuota{}
 	reset.RemoveDomains = s.Domains
 	p, err := c.lattice.ChangeProject(c.r.Context(), s.Project, reset)

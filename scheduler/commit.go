@@ -18,6 +18,9 @@ func (s *Scheduler) commit(c app.StoreChange) error {
 	if err := s.admit(c); err != nil {
 		return err
 	}
+	if err := s.checkJobs(c); err != nil {
+		return err
+	}
 	return s.write(c)
 }
 
@@ -31,6 +34,7 @@ func (s *Scheduler) write(c app.StoreChange) error {
 	c = s.withServiceDrains(c)
 	s.mu.Lock()
 	c = s.withConverting(s.withHandovers(s.withHostPaths(c)))
+	c = s.withJobSchedules(c)
 	s.volumes.Prepare(c.PutVolumes)
 	s.mu.Unlock()
 

@@ -80,7 +80,7 @@ var stageImports = map[string]string{
 	"control":     "source await inspect",
 	"export":      "control",
 	"images":      "source await plan inspect",
-	"prepare":     "source directories plan images",
+	"prepare":     "source await directories plan images",
 	"execute":     "source await directories plan inspect control",
 	"watch":       "source plan inspect prepare execute",
 }

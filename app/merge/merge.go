@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 	"sort"
+	"strconv"
 
 	"lattice/app"
 	"lattice/app/appdiff"
@@ -167,6 +168,11 @@ func DeployImage(image string, env map[string]string, current app.App) app.App {
 
 	next := current.WithDefaults()
 	next.Env = withVariables(current.Env)
+	port, err := strconv.ParseUint(env["PORT"], 10, 16)
+	hasNewPort := err == nil && port > 0 && env["PORT"] != current.Env["PORT"]
+	if hasNewPort && len(next.Ports) <= 1 && !current.Compose {
+		next.Ports = []int{int(port)}
+	}
 	if image != current.Image {
 		next.Spec = next.Spec.WithResolved(app.Spec{})
 		next.Image = image

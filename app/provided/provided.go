@@ -4,12 +4,14 @@ package provided
 
 import (
 	"cmp"
+	"maps"
 	"net/url"
 	"regexp"
 	"slices"
 	"strings"
 
 	"lattice/app"
+	"lattice/app/vcap"
 )
 
 // Names of variables.
@@ -66,12 +68,17 @@ func DefaultURL(variable, project, domainURL string) string {
 }
 
 // Add returns a copy of the stored variables of p with Provided set, and with references such as ${LATTICE_URL_WEB} in their values
-// replaced. apps are those of p.
+// replaced. apps are the project's, and stored.Bound must be set.
 func Add(stored app.ProjectVariables, p app.Project, apps []app.App, domainURL string) app.ProjectVariables {
 	vars := stored.Clone()
 	vars.Provided = map[string]string{DomainURL: domainURL, ForkOf: cmp.Or(p.Fork, &app.Fork{}).Parent}
 	for _, a := range apps {
 		vars.Provided[URLName(a.Name)] = URL(a, domainURL)
+	}
+	for _, services := range vars.Bound {
+		for variable := range services {
+			maps.Copy(vars.Provided, vcap.References(variable))
+		}
 	}
 
 	for name, v := range vars.Values {

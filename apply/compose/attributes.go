@@ -10,8 +10,8 @@ import (
 )
 
 // The lists below classify every attribute of the Compose Specification as converted, harmless to ignore, handled
-// differently, or refused. A test compares the lists with the specification's schema. Attributes of services begin with
-// a dot. An attribute that isn't converted also stands for all nested attributes.
+// differently, or refused. A test compares the lists with the specification's schema. Attributes of services and jobs begin
+// with a dot. An attribute that isn't converted also stands for all nested attributes.
 
 // converted are the attributes that the converter or the loader reads.
 const converted = `
@@ -20,6 +20,8 @@ const converted = `
 	networks networks.* networks.*.name networks.*.external networks.*.external.name
 	secrets secrets.* secrets.*.name secrets.*.file secrets.*.environment secrets.*.external secrets.*.external.name
 	configs configs.* configs.*.name configs.*.file configs.*.environment configs.*.content configs.*.external configs.*.external.name
+	jobs jobs.* jobs.*.triggers jobs.*.triggers.manual jobs.*.triggers.schedule jobs.*.triggers.schedule.[].cron
+	jobs.*.triggers.schedule.[].timezone jobs.*.triggers.schedule.[].concurrency jobs.*.triggers.schedule.[].missed_fires
 	services services.*
 	.image .platform .build .build.context .build.dockerfile .build.dockerfile_inline .build.args .build.args.* .build.target
 	.build.no_cache .build.secrets .build.secrets.[].source .build.secrets.[].target
@@ -58,6 +60,7 @@ const converted = `
 	.stop_grace_period
 	.security_opt .build.network .volumes.[].bind.recursive networks.*.internal
 	.extra_hosts .extra_hosts.* .dns .dns_search .dns_opt .cpuset .oom_score_adj
+	.provider .provider.type .provider.options .provider.options.*
 	.logging .logging.driver .logging.options .logging.options.*`
 
 // harmless are attributes that can be ignored without changing a service's behavior, because they only apply to Swarm
@@ -111,13 +114,11 @@ var differences = []difference{
 	{"networks.*.driver", "bridge overlay default", "services get no addresses in your own network: it reaches their published ports"},
 	{"networks.*.ipam", "default map[driver:default]",
 		"services get addresses in 10.0.0.0/8: change settings that name the range, such as trusted proxies"},
-	{"jobs", "", "nothing runs them: 'ltc schedule add NAME CRON IMAGE' runs a container at set times, and 'ltc run IMAGE' once"},
 }
 
 // refusals are unsupported attributes that would change a service's behavior, each with an alternative.
 var refusals = []struct{ attributes, advice string }{
 	{".use_api_socket", "there is no Docker here: 'ltc cell token' creates a token for the API of Lattice"},
-	{".provider", "create what it provides by hand"},
 	{".models", "run the model as a service"},
 	{".volumes.[].image", "make it a separate volume"},
 	{".build.ssh", "builds can't use your local SSH keys: first clone what the build needs into its context"},
@@ -131,6 +132,9 @@ func supported() []tree.Path {
 	var paths []tree.Path
 	for a := range strings.FieldsSeq(converted) {
 		paths = append(paths, pattern(a))
+		if strings.HasPrefix(a, ".") {
+			paths = append(paths, tree.Path("jobs.*"+a))
+		}
 	}
 	return paths
 }
@@ -158,6 +162,7 @@ func contains(attributes string, path tree.Path) bool {
 // judge classifies an attribute that isn't converted. note describes any difference that matters, and refusal gives an
 // alternative if the service can't do without the attribute.
 func judge(f loader.UnsupportedAttribute) (note, refusal string) {
+	f.Path = asService(f.Path)
 	if contains(harmless, f.Path) {
 		return "", ""
 	}
@@ -192,12 +197,20 @@ func judge(f loader.UnsupportedAttribute) (note, refusal string) {
 	return "", unknownAttribute
 }
 
+// asService returns the path that an attribute of a job would have in a service. Other paths are unchanged.
+func asService(path tree.Path) tree.Path {
+	if rest, isOfJob := strings.CutPrefix(string(path), "jobs."); isOfJob {
+		return tree.Path("services." + rest)
+	}
+	return path
+}
+
 // unknownAttribute is the advice for attributes that are in no list.
 const unknownAttribute = "not supported"
 
 // serviceOf returns the service that contains the attribute, or "".
 func serviceOf(f loader.UnsupportedAttribute) string {
-	if parts := f.Path.Parts(); len(parts) > 1 && parts[0] == "services" {
+	if parts := asService(f.Path).Parts(); len(parts) > 1 && parts[0] == "services" {
 		return strings.ReplaceAll(parts[1], "👻", ".") // the loader's placeholder for a dot in a name
 	}
 	return ""

@@ -57,6 +57,7 @@ type Project struct {
 	Secrets []Secret // the non-external secrets that services use
 
 	LogDrains []app.LogDrain // with names in the project
+	Databases []Database     // sorted by name
 
 	// LocalFiles are the files that were read, or will be, in addition to Spec.LocalFiles.
 	LocalFiles []manifest.LocalFile
@@ -156,6 +157,7 @@ func load(ctx context.Context, vars *resolver, files []File, services []string, 
 	}
 
 	r, named := newProjectLoader(vars), details.Environment["COMPOSE_PROJECT_NAME"] != "" // the loader sets it
+	r.addsJobs = true
 	project, err := r.load(ctx, details, services, r.hideWatchPaths)
 	if err != nil {
 		return out, nil, err
@@ -192,9 +194,13 @@ func load(ctx context.Context, vars *resolver, files []File, services []string, 
 	out.uses(".env", "read for variables")
 	r.addNotes(&out, project)
 
+	bindings := takeDatabases(project, &out)
 	for _, name := range dependencyOrder(project.Services) {
 		c := converter{service: project.Services[name], project: project, out: &out, absolute: r.absolute}
-		out.Specs = append(out.Specs, c.spec())
+		spec := c.spec()
+		spec.App.Services = bindings[name]
+		c.checkReferences(spec)
+		out.Specs = append(out.Specs, spec)
 		c.localFiles()
 	}
 
@@ -289,6 +295,7 @@ type projectLoader struct {
 	reader      *safefs.Reader
 	watchPaths  []string // see hideWatchPaths
 	vars        *resolver
+	addsJobs    bool   // see addJobs
 	lastText    string // the last text in which variables were substituted
 	lastForeign string // a variable in lastText whose value another user has chosen
 }
@@ -314,6 +321,11 @@ func (l *projectLoader) load(ctx context.Context, details types.ConfigDetails, s
 	unverified := l.loaded.verify(l.reader, start)
 	if err := cmp.Or(refusal, unverified, err); err != nil {
 		return nil, loaderError(err)
+	}
+	if l.addsJobs {
+		if err := addJobs(p); err != nil {
+			return nil, err
+		}
 	}
 	if err := resolveLabels(l.reader, p); err != nil {
 		return nil, err
@@ -404,7 +416,7 @@ func (l *projectLoader) addNotes(out *Project, p *types.Project) {
 		case refusal != "":
 			m := message{service, nameOf(f) + ": " + refusal}
 			out.unsupported = append(out.unsupported, m)
-			if contains(".build", f.Path) {
+			if contains(".build", asService(f.Path)) {
 				out.unsupportedInBuilds = append(out.unsupportedInBuilds, m)
 			}
 		case note != "":

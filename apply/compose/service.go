@@ -59,6 +59,7 @@ func (c converter) spec() manifest.Spec {
 	a.Compose = true
 	a.RemoveEnv = withoutValue(s.Environment)
 	a.Origin = app.ComposeOrigin{Service: s.Name, ContainerName: s.ContainerName, Labels: s.Labels}
+	a.Origin.Schedules = c.schedules()
 	a.Aliases, a.AliasNetworks = c.aliases()
 	a.StopBefore = stopBefore(s, c.project.Services)
 	a.PlacementRules.Platform = s.Platform

@@ -137,7 +137,8 @@ func (c *convergence) find(name string) *service {
 func (c *convergence) haltOutdated(ctx context.Context) error {
 	for _, s := range c.services {
 		outdated := (s.Recreates() && (c.NoStart || !s.IsServing())) || (s.HasChanges() && s.IsIdle() && !s.IsRunning())
-		if !outdated || s.Have.App.Stopped || c.leaves(s.Step) {
+		isScheduled := len(s.Have.App.Origin.Schedules) > 0 // it has no containers, and a stop would outlast a failure
+		if !outdated || isScheduled || s.Have.App.Stopped || c.leaves(s.Step) {
 			continue
 		}
 		if err := c.order(ctx, s, app.Order{Action: app.OrderStop, Timeout: c.StopTimeout}); err != nil {

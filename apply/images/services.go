@@ -149,6 +149,9 @@ func (b *serviceBuilder) buildFromSource(
 		b.change(&r.Build)
 	}
 
+	if r.Inline == "" && r.DockerfilePath() == "Dockerfile" {
+		r.Build = source.RecipeOf(what.Dir).Apply(r.Build)
+	}
 	if file := what.OutsideDockerfile(); file != "" && r.Inline == "" {
 		dockerfile, err := source.ReadFile(b.reader, file)
 		if err != nil {

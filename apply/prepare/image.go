@@ -3,22 +3,18 @@ package prepare
 import (
 	"cmp"
 	"context"
-	"errors"
-	"io/fs"
+	"fmt"
 	"maps"
 	"path/filepath"
-	"regexp"
 	"slices"
 
 	"lattice/app"
-	"lattice/app/buildpacks"
 	"lattice/apply"
 	"lattice/apply/directories"
 	"lattice/apply/images"
 	"lattice/apply/manifest"
 	"lattice/apply/plan"
 	"lattice/apply/source"
-	"lattice/internal/safefs"
 )
 
 // DirectoryImage is Directory for a directory whose image is given.
@@ -71,7 +67,7 @@ func GivenImages(ctx context.Context, e *apply.Env, project string, images sourc
 	return planAndReport(ctx, e, files, directories.Layout{}, state, plan.Options{}, nil)
 }
 
-// Directory is like Prepare for a directory with a Dockerfile or with source for buildpacks. The directory is
+// Directory is like Prepare for a directory that has a source.Recipe. The directory is
 // built, and the plan gives the image and the variables in env to the app with the given full name. An existing app
 // loses the variables that only an earlier call gave it, and keeps all other settings.
 func Directory(ctx context.Context, e *apply.Env, name, dir string, env map[string]string, preview bool) (*plan.Deployment, error) {
@@ -81,21 +77,25 @@ func Directory(ctx context.Context, e *apply.Env, name, dir string, env map[stri
 		return nil, err
 	}
 
-	stored := app.ReleaseSource{App: name, Variables: []string{"*"}, BuildArgs: buildArgsIn(dir)}
+	recipe := source.RecipeOf(dir)
+	dockerfile := source.ReadDockerfile(dir)
+	stored := app.ReleaseSource{App: name, Variables: []string{"*"}, BuildArgs: []string{"*"}}
+	if recipe != source.FromBuildpacks {
+		// A Dockerfile only gets the variables that it declares, because builds act on some others, such as HTTP_PROXY.
+		stored.BuildArgs = dockerfile.Args
+	}
 	args := buildArgs(stored, env)
 	stored.Apps = map[string]app.AppInputs{name: {Build: source.DigestOf(args)}}
 
 	image := app.ClusterImagePrefix + project + "/" + short
 	if !preview {
-		r := app.BuildRequest{Build: app.Build{Image: image, Source: filepath.Base(dir)}, Project: apply.BuildProject(name)}
-		if _, err := safefs.InspectLink(filepath.Join(dir, "Dockerfile")); errors.Is(err, fs.ErrNotExist) {
-			r.Builder = buildpacks.AutoBuilder
-			e.Progress.Info("Using buildpacks, because there is no Compose file, app file or Dockerfile.")
-		} else {
-			e.Progress.Info("Using Dockerfile.")
+		build := recipe.Apply(app.Build{Image: image, Source: filepath.Base(dir), Args: args})
+		r := app.BuildRequest{Build: build, Project: apply.BuildProject(name)}
+		e.Progress.Info("%s", announcements[recipe])
+		if r.Secrets, err = BuildSecrets(ctx, e, project, dockerfile); err != nil {
+			return nil, err
 		}
 
-		r.Args = args
 		made, err := images.Folded(e, func(e *apply.Env) (app.BuildResult, error) {
 			return images.Build(ctx, e, r, dir, images.BuildTarget{Apps: []app.App{a}})
 		})
@@ -108,6 +108,34 @@ func Directory(ctx context.Context, e *apply.Env, name, dir string, env map[stri
 		image = apply.Untagged(made.Image) + "@" + made.Digest
 	}
 	return planImage(ctx, e, stored, a, app.Spec{Image: image, Env: env}, preview)
+}
+
+var announcements = map[source.Recipe]string{
+	source.FromDockerfile: "Using Dockerfile.",
+	source.FromBuildpacks: "Using buildpacks, because there is no Compose file, app file or Dockerfile.",
+	source.StaticSite:     "Serving the files as a static site, without dotfiles, because there is an index.html and nothing to build.",
+}
+
+// BuildSecrets returns app.Build.Secrets for a Dockerfile, which gets the project's secrets that it mounts by name.
+func BuildSecrets(ctx context.Context, e *apply.Env, project string, d source.Dockerfile) (map[string]string, error) {
+	if len(d.Secrets) == 0 {
+		return nil, nil
+	}
+	stored, err := e.Brain.Secrets(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("list the secrets: %w", err)
+	}
+
+	found := map[string]string{}
+	for _, id := range d.Secrets {
+		if slices.ContainsFunc(stored, func(s app.Secret) bool { return s.Name == app.JoinName(id, project) }) {
+			found[id] = id
+			continue
+		}
+		e.Progress.Info("note: the Dockerfile mounts the secret %s, which the project doesn't have: "+
+			"'ltc secret set %[1]s --project %s' stores it", id, project)
+	}
+	return found, nil
 }
 
 // StoredApp is Directory for the source of an earlier release. The app keeps its image.
@@ -124,27 +152,6 @@ func StoredApp(ctx context.Context, e *apply.Env, stored app.ReleaseSource, env 
 		env[app.CommitVariable] = commit
 	}
 	return planImage(ctx, e, stored, s.App, app.Spec{Image: s.App.Image, Env: env}, false)
-}
-
-var (
-	argWord        = regexp.MustCompile(`(\w[\w.-]*)(?:=(?:"(?:\\.|[^"])*"|'[^']*'|\S)*)?`) // NAME or NAME=DEFAULT
-	argInstruction = regexp.MustCompile(`(?im)^[ \t]*ARG[ \t]((?:.*\\\r?\n)*.*)`)
-)
-
-// buildArgsIn returns app.ReleaseSource.BuildArgs for a directory. A Dockerfile only gets the variables that it
-// declares, because builds act on some others, such as HTTP_PROXY.
-func buildArgsIn(dir string) (names []string) {
-	dockerfile, err := source.ReadFile(nil, filepath.Join(dir, "Dockerfile"))
-	if err != nil {
-		return []string{"*"}
-	}
-
-	for _, match := range argInstruction.FindAllSubmatch(dockerfile.Content, -1) {
-		for _, word := range argWord.FindAllSubmatch(match[1], -1) {
-			names = append(names, string(word[1]))
-		}
-	}
-	return apply.SortedSet(names)
 }
 
 // buildArgs returns the variables in env that the build of source gets.

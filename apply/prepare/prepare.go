@@ -74,6 +74,10 @@ func FilesWith(
 		return nil, err
 	}
 
+	if err := provideDatabases(ctx, e, f, state, o.Preview); err != nil {
+		return nil, err
+	}
+
 	key := f.Reservation.ReleaseKey()
 	err = f.Reservation.During(app.WithReleaseKey(ctx, key), func(ctx context.Context) error {
 		return images.Provide(ctx, e, f, first.Steps, &state, o)

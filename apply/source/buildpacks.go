@@ -19,7 +19,7 @@ func NeedsBuildpacks(dir string) bool {
 		_, err := safefs.Inspect(filepath.Join(dir, name))
 		return err == nil
 	}
-	return !has("Dockerfile") && (has("Procfile") || has(DescriptorName) || len(LanguagesIn(dir)) > 0)
+	return !has("Dockerfile") && (has(ProcfileName) || has(DescriptorName) || len(LanguagesIn(dir)) > 0)
 }
 
 // LanguagesIn returns the languages of the source in a directory.

@@ -62,6 +62,9 @@ type Source struct {
 	// directory. This check is not a security boundary: the process must be unable to read anything else.
 	Repository string
 
+	// Generated names what Lattice has made ComposeFiles from, for messages. It's empty for the user's own files.
+	Generated string
+
 	Override *compose.Override // changes a service for execute.Executor.RunOneOff; may be nil
 
 	SkipUnsupported bool // ignore the parts of Compose files that aren't supported
@@ -94,8 +97,9 @@ type Files struct {
 	Source      Source
 	Set         string // that the apps belong to; empty: unnamed
 	Specs       []manifest.Spec
-	Secrets     []compose.Secret // with unique names
-	LogDrains   []app.LogDrain   // with unique names
+	Secrets     []compose.Secret   // with unique names
+	LogDrains   []app.LogDrain     // with unique names
+	Databases   []compose.Database // with unique names
 	External    []externalMount
 	unsupported []string
 	localPaths  []string // of all files and directories that the apps need
@@ -340,6 +344,10 @@ func (d *Files) addProject(ctx context.Context, dir string, files []compose.File
 	renameApps(p.Specs, inProject)
 	RenameSecrets(p.Secrets, inProject)
 	renameLogDrains(p.LogDrains, inProject)
+	for _, db := range p.Databases {
+		db.Name = inProject(db.Name)
+		d.Databases = append(d.Databases, db)
+	}
 	d.External = append(d.External, externalMounts(p)...)
 	if project == app.DefaultProject && p.Name != "" {
 		keepVolumes(p.Specs, p.Name)

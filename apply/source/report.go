@@ -14,6 +14,10 @@ import (
 
 // ReportFiles names the files that describe the apps, unless the user has named each of them.
 func ReportFiles(e *apply.Env, f *Files) {
+	if f.Source.Generated != "" {
+		e.Progress.Info("Using %s.", f.Source.Generated)
+		return
+	}
 	if !f.hasChosenFiles() {
 		return
 	}
@@ -43,6 +47,10 @@ func (d *Files) noteUnusedFiles() {
 	dir := cmp.Or(d.Compose.Dir, filepath.Dir(d.paths[0]))
 	if d.Source.Repository != "" {
 		dir = d.Source.Dir // app files may be in a directory below it
+	}
+
+	if procfile := filepath.Join(dir, ProcfileName); d.Source.Repository != "" && localpath.IsFile(procfile) {
+		d.Notes = append(d.Notes, d.shortPath(procfile)+" isn't used, because "+d.shortPath(d.paths[0])+" describes the apps")
 	}
 
 	dockerfile := filepath.Join(dir, "Dockerfile")

@@ -68,7 +68,8 @@ func LoadStored(
 		}
 	}
 	d.Secrets = slices.DeleteFunc(d.Secrets, func(s compose.Secret) bool { return s.File() != "" })
-	d.paths = nil // no files were chosen, so there are none to report
+	d.Databases = nil // like the apps, they are only created from real files
+	d.paths = nil     // no files were chosen, so there are none to report
 	return d, d.finish()
 }
 

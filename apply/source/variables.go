@@ -27,6 +27,7 @@ type loadedVariables struct {
 	before   app.Remembered // of the set
 	released bool           // the set has had a release, so before is complete
 	stored   compose.Stored
+	bound    app.BoundVariables
 	err      error // why the cluster couldn't be asked
 
 	use  compose.VariableUse
@@ -63,7 +64,8 @@ func (src *Source) storedFor(ctx context.Context, dir string, files []compose.Fi
 
 	v.before, v.released = all.Remembered[set]
 	v.stored = compose.Stored{Own: all.Values, Removed: all.Removed, OnBrain: src.IsOnBrain(), FromStoredSource: src.stored != nil}
-	v.stored.Provided = all.Provided
+	v.stored.Provided = withDeclaredDatabases(all.Provided, files)
+	v.bound = all.Bound
 	for _, value := range v.before.Values {
 		if value.Name == "PWD" && value.File == "" && src.Repository != "" {
 			value.Value = dir
@@ -97,6 +99,7 @@ func (d *Files) loadProject(ctx context.Context, dir string, files []compose.Fil
 	v.use = p.Variables
 	d.variables = append(d.variables, v)
 	d.variablesErr = cmp.Or(d.variablesErr, v.err)
+	d.Warnings = append(d.Warnings, hiddenBindings(p, v.project, v.bound)...)
 	if names := v.use.Shadowed; len(names) > 0 {
 		d.Warnings = append(d.Warnings, fmt.Sprintf("your shell or env file overrides the project's value of %s; "+
 			"Git, the dashboard and 'ltc env' deploy the project's value", strings.Join(names, ", ")))

@@ -126,8 +126,7 @@ func (t *WorkTree) Write(w io.Writer, progress func(bytes int64), skipped func(n
 
 // HasSource reports whether the directory has something that 'git push' could deploy.
 func (t *WorkTree) HasSource() bool {
-	return ComposeFilesIn(t.Dir) != nil || AppFilesIn(t.Dir) != nil || localpath.IsFile(filepath.Join(t.Dir, "Dockerfile")) ||
-		NeedsBuildpacks(t.Dir)
+	return ComposeFilesIn(t.Dir) != nil || AppFilesIn(t.Dir) != nil || RecipeOf(t.Dir) != ""
 }
 
 var latticeRemote = regexp.MustCompile(`(?m)^\[remote "lattice"\][^\[]*?^\s*url\s*=\s*ssh://[^/\s]+/(\S+)`)

@@ -78,6 +78,13 @@ func buildSpec(a app.App, img cells.Image, p runtimeInfo) (cells.Spec, error) {
 		return cells.Spec{}, err
 	}
 
+	if env, err = vcap.Expand(env, p.services); err != nil {
+		return cells.Spec{}, err
+	}
+	if command, err = vcap.Expand(command, p.services); err != nil {
+		return cells.Spec{}, err
+	}
+
 	options := containerOptions(a, img)
 	return cells.Spec{
 		GUID:             p.guid,

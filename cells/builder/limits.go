@@ -42,14 +42,14 @@ func lockCache(ctx context.Context, dir string) (unlock func(), err error) {
 }
 
 // watchDisk cancels the build when it has added more than most bytes to dir.
-func watchDisk(ctx context.Context, dir string, most int64, end context.CancelCauseFunc) {
+func watchDisk(ctx context.Context, dir string, most int64, advice string, end context.CancelCauseFunc) {
 	before, _, err := diskUsage(ctx, dir)
 	for err == nil {
 		var now int64
 		var took time.Duration
 		if now, took, err = diskUsage(ctx, dir); err == nil && now-before > most {
-			end(fmt.Errorf("the build created %d MiB of files and exceeded its disk limit of %d MiB: increase it with --disk-mb",
-				(now-before)>>20, most>>20))
+			end(fmt.Errorf("the build created %d MiB of files and exceeded its disk limit of %d MiB: increase it with %s",
+				(now-before)>>20, most>>20, advice))
 			return
 		}
 		if !backoff.Sleep(ctx, max(2*time.Second, 20*took)) { // uses at most a twentieth of one CPU

@@ -68,7 +68,7 @@ func run(ctx context.Context) (_ app.BuildResult, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 
-	go watchDisk(ctx, cacheDir, int64(order.DiskMB)<<20, cancel)
+	go watchDisk(ctx, cacheDir, int64(order.DiskMB)<<20, order.AdviceOnLimit("disk"), cancel)
 	digest, err := build(ctx, order, dir)
 	if cause := context.Cause(ctx); cause != nil && err != nil {
 		err = cause

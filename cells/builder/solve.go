@@ -234,7 +234,7 @@ func (e *engine) solve(ctx context.Context, order app.BuilderConfig, dir string,
 		nil, nil, true, tagPolicy(order.Tags), "", false)
 	printErr := <-printed
 	if err := cmp.Or(err, printErr); err != nil {
-		return "", log.explainError(err, buildcontext.WhyKilled(before, buildcontext.ReadOOM(), order.MemoryMB, "--memory-mb"))
+		return "", log.explainError(err, buildcontext.WhyKilled(before, buildcontext.ReadOOM(), order.MemoryMB, order.AdviceOnLimit("memory")))
 	}
 	return done.ExporterResponse["containerimage.digest"], nil
 }

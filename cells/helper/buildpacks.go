@@ -88,7 +88,7 @@ func runBuildpacks(ctx context.Context) (out app.BuildResult, err error) {
 	}
 	cmd.Stdout = io.MultiWriter(os.Stdout, tail)
 	cmd.Stderr = io.MultiWriter(os.Stderr, tail)
-	moreMemory := "--memory-mb"
+	moreMemory := order.AdviceOnLimit("memory")
 	if order.CloudFoundry {
 		cmd.Stdout = &plainWriter{to: cmd.Stdout}
 		cmd.Stderr = &plainWriter{to: cmd.Stderr}

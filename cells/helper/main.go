@@ -12,8 +12,10 @@
 //	lattice-helper top
 //	lattice-helper idle
 //	lattice-helper buildpacks
+//	lattice-helper serve DIR
 //
-// The buildpacks subcommand is different: it runs as a container's main process, and builds images with buildpacks.
+// The last two subcommands are different, because they run as a container's main process: buildpacks builds an image, and serve
+// serves a static site.
 //
 // The helper must stay small, because it runs within the memory limit of the app.
 package main
@@ -90,6 +92,8 @@ func run(args []string) error {
 		return runCopy(args[1], args[2], args[3])
 	case len(args) == 3 && args[0] == "size":
 		return runSize(args[1], args[2])
+	case len(args) == 2 && args[0] == "serve":
+		return serveSite(args[1])
 	case len(args) == 1 && args[0] == "sftp":
 		return serveFiles()
 	}

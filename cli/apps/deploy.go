@@ -137,7 +137,7 @@ func (d *deployCmd) open(dir string) (*source.WorkTree, error) {
 		err = &cmdutil.Failure{
 			Code: cmdutil.ExitFile,
 			Err:  fmt.Errorf("there is nothing to deploy in %s", tree.Dir),
-			Hint: "add a compose.yaml, a lattice.yaml or a Dockerfile, or a file that buildpacks know, such as package.json",
+			Hint: source.AdviceOnSource,
 		}
 	}
 	return tree, err

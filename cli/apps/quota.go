@@ -24,6 +24,8 @@ type projectQuota struct {
 	SharedQuota     app.SharedQuota `json:"shared_quota,omitzero"`
 	DefaultMemoryMB int             `json:"default_memory_mb,omitempty"` // see app.Project.DefaultLimitMB
 	Usage           app.QuotaUsage  `json:"usage"`
+	BuildMemoryMB   int             `json:"build_memory_mb,omitempty"` // as in app.Project
+	BuildDiskMB     int             `json:"build_disk_mb,omitempty"`
 }
 
 func newProjectsQuota(st *cmdutil.Streams) *cobra.Command {
@@ -54,6 +56,9 @@ the project's own instances, but it stops forks that no longer fit.`,
 	cmd.Flags().Var(limitFlag{&change.ImageMB, appform.ParseMegabytes}, "images", "total `SIZE` of its images and uploaded files")
 	cmd.Flags().Var(limitFlag{&change.DefaultMemoryMB, appform.ParseMegabytes}, "default-memory",
 		fmt.Sprintf("memory limit `SIZE` for apps and tasks that have none (default: %dM)", app.DefaultMemoryMB))
+	cmd.Flags().Var(limitFlag{&change.BuildMemoryMB, appform.ParseMegabytes}, "build-memory",
+		"memory limit `SIZE` for each build (default: half of a cell's free memory, from 1G to 8G)")
+	cmd.Flags().Var(limitFlag{&change.BuildDiskMB, appform.ParseMegabytes}, "build-disk", "disk limit `SIZE` for each build (default: 8G)")
 	out := cmdutil.FormatFlag(cmd)
 
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -96,7 +101,7 @@ func listQuotas(ctx context.Context, c *client.Client) ([]projectQuota, error) {
 	projects, err := c.Projects(ctx)
 	var all []projectQuota
 	for _, p := range projects {
-		all = append(all, projectQuota{p.Name, p.Quota, p.SharedQuota, p.DefaultLimitMB(), p.Usage})
+		all = append(all, projectQuota{p.Name, p.Quota, p.SharedQuota, p.DefaultLimitMB(), p.Usage, p.BuildMemoryMB, p.BuildDiskMB})
 	}
 	return all, err
 }
@@ -141,6 +146,12 @@ func (q projectQuota) explain(st *cmdutil.Streams) {
 			q.Name, limit(shared.MemoryMB, memoryText), limit(shared.Instances, strconv.Itoa))
 	}
 
+	if q.BuildMemoryMB > 0 {
+		st.Info("Each build in %s gets up to %s of memory.", q.Name, memoryText(q.BuildMemoryMB))
+	}
+	if q.BuildDiskMB > 0 {
+		st.Info("Each build in %s gets %s of disk.", q.Name, memoryText(q.BuildDiskMB))
+	}
 	if q.Quota.VolumeMB != nil {
 		st.Info("The size limits of the volumes of %s add up to %s.", q.Name, usedText(q.Usage.VolumeMB, q.Quota.VolumeMB, memoryText))
 	}

@@ -53,6 +53,7 @@ type child struct {
 	http     *http.Client
 	progress *progress
 	checkout string
+	web      *await.PortSearch // the web app of a directory without a Compose file or app files; may be nil
 	result   result
 	final    atomic.Bool // it's too late to cancel
 }
@@ -168,6 +169,10 @@ func (c *child) run(ctx context.Context) error {
 	}
 
 	c.holdApps(d)
+	newWeb := c.createsWeb(d)
+	if newWeb != nil {
+		c.addShortRoute(ctx, newWeb)
+	}
 	for _, s := range d.Steps { // so that what the brain would refuse is known before anything has changed
 		if c.Preview {
 			c.result.Steps = append(c.result.Steps, app.DeployStep{
@@ -184,11 +189,26 @@ func (c *child) run(ctx context.Context) error {
 		return err
 	}
 
-	executor := execute.Executor{Env: &c.Env, Steps: c.progress, BeforePrune: c.commit, Rehearsals: childRehearsals{c}}
-	if _, err = executor.Run(ctx, d); err == nil {
-		c.result.URLs = c.progress.urls
+	awaitPort := func() error { return nil }
+	if newWeb != nil {
+		awaitPort = c.findPort(ctx)
 	}
-	return err
+	commit := func() error {
+		if err := awaitPort(); err != nil {
+			return err
+		}
+		return c.commit()
+	}
+
+	executor := execute.Executor{Env: &c.Env, Steps: c.progress, BeforePrune: commit, Rehearsals: childRehearsals{c}}
+	if _, err := executor.Run(ctx, d); err != nil {
+		return err
+	}
+	if err := awaitPort(); err != nil {
+		return err
+	}
+	c.result.URLs = c.progress.urls
+	return nil
 }
 
 func (c *child) unpack(files io.Reader) error {
@@ -306,7 +326,6 @@ func (c *child) prepare(ctx context.Context) (*plan.Deployment, error) {
 		Set:            d.Name,
 		Host:           string(d.Trigger),
 	}
-	_, noDockerfile := os.Lstat(filepath.Join(dir, "Dockerfile"))
 
 	switch info, err := os.Stat(dir); {
 	case err != nil:
@@ -322,22 +341,13 @@ func (c *child) prepare(ctx context.Context) (*plan.Deployment, error) {
 		if src.Paths != nil {
 			break
 		}
-		if len(pinned) > 0 {
-			return prepare.DirectoryImage(ctx, &c.Env, app.JoinName(c.sourceName(), d.Project), pinned, c.environment(d.Commit))
-		}
-		if noDockerfile != nil && !source.NeedsBuildpacks(dir) {
-			return nil, app.Invalid("there is nothing to deploy: add a compose.yaml, a lattice.yaml or a Dockerfile, " +
-				"or a file that buildpacks recognize, such as package.json")
-		}
-		if c.Reset {
-			c.Progress.Warn("nothing is reset, because without a Compose file or an app file that would remove all routes and volumes: "+
-				"undo single settings, which 'ltc status %s' lists", app.JoinName(c.sourceName(), d.Project))
-		}
-		whole := source.Input{Paths: []string{dir}}
-		if err := c.checkHold(map[string]source.Input{"": whole, app.JoinName(c.sourceName(), d.Project): whole}); err != nil {
+		hasProcfile, err := c.useProcfile(ctx, &src)
+		if err != nil {
 			return nil, err
 		}
-		return prepare.Directory(ctx, &c.Env, app.JoinName(c.sourceName(), d.Project), dir, c.environment(d.Commit), c.Preview)
+		if !hasProcfile {
+			return c.prepareSingleApp(ctx, dir, pinned)
+		}
 	}
 
 	if err := (compose.Stored{Own: c.Variables.Values, Removed: c.Variables.Removed}).CheckOptions(); err != nil {

@@ -64,6 +64,7 @@ func (r *Runner) withProvided(project string, vars app.ProjectVariables) app.Pro
 	for _, s := range statuses {
 		apps = append(apps, s.App)
 	}
+	vars.Bound = r.cfg.BoundVariables(project)
 	return provided.Add(vars, r.project(project), apps, r.cfg.DomainURL())
 }
 

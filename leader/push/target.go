@@ -45,9 +45,9 @@ func (t target) projects() []string {
 }
 
 // chooseProject returns the project for a push. allowed are the target's projects that the user may deploy to, and last
-// is the project that has the target's apps, if any. As with 'ltc apply', a Compose file gets a separate project, and
-// other apps don't.
-func (t target) chooseProject(allowed []string, last string, compose, nameIsProject bool) string {
+// is the project that has the target's apps, if any. As with 'ltc apply', a Compose file gets a separate project.
+// Other new apps get one if prefersOwn is set, and the user may have it.
+func (t target) chooseProject(allowed []string, last string, compose, prefersOwn bool) string {
 	switch {
 	case t.project != "":
 		return t.project
@@ -55,7 +55,7 @@ func (t target) chooseProject(allowed []string, last string, compose, nameIsProj
 		return t.name
 	case last != "":
 		return last
-	case nameIsProject:
+	case prefersOwn:
 		return allowed[0]
 	}
 

@@ -54,7 +54,10 @@ func (s appsAPI) Create(ctx context.Context, a app.App) (app.App, error) {
 		return a, err
 	}
 
-	a = s.l.databases.WithBindings(a)
+	a, err := s.l.databases.WithReferenced(app.App{}, s.l.databases.WithBindings(a))
+	if err != nil {
+		return a, err
+	}
 	if err := s.l.databases.CheckBindings(a); err != nil {
 		return a, err
 	}
@@ -87,6 +90,9 @@ func (s appsAPI) Update(ctx context.Context, a app.App, o app.RolloutOptions, pu
 		return a, err
 	}
 	if err := s.l.checkNFSServers(ctx, a.Name, now.App.Volumes, a.Volumes); err != nil {
+		return a, err
+	}
+	if a, err = s.l.databases.WithReferenced(now.App, a); err != nil {
 		return a, err
 	}
 	if pull && a.IsFromCompose() {
@@ -191,6 +197,13 @@ func (s tasksAPI) CreateTask(ctx context.Context, t app.Task) (app.Task, error) 
 	if err := s.l.checkNFSServers(ctx, t.Name, nil, t.App.Volumes); err != nil {
 		return t, err
 	}
+
+	t.App.Name = t.Name
+	bound, err := s.l.databases.WithReferenced(app.App{}, t.App)
+	if err != nil {
+		return t, err
+	}
+	t.App = bound
 
 	spec, undo, err := s.pin(ctx, images.OwnerTask+t.Name, t)
 	if err != nil {

@@ -23,8 +23,10 @@ func (s buildsAPI) CreateBuild(ctx context.Context, r app.BuildRequest) (app.Tas
 	}
 
 	projects, cells := s.l.sched.RoomForBuild(r.Project)
+	owner := s.l.sched.Project(r.Project).QuotaOwner()
+	r = r.WithLimitsOf(s.l.sched.Project(owner), cells)
 	charged := r
-	charged.Project = s.l.sched.Project(r.Project).QuotaOwner()
+	charged.Project = owner
 	r.PreferredMemoryMB = charged.WithinQuota(projects).PreferredMemoryMB
 	r, err := r.SizedFor(cells, s.l.sched.Tasks())
 	if err != nil {
@@ -46,11 +48,16 @@ func (s buildsAPI) CreateBuild(ctx context.Context, r app.BuildRequest) (app.Tas
 // build.
 func (s buildsAPI) UploadSource(ctx context.Context, name string, source io.Reader) error {
 	target, order, err := s.waitForContainer(ctx, name)
-	if err == nil && order.ProjectTags {
-		order.Tags, err = s.l.images.Tags(ctx, order.Project, nil)
-	}
 	if err != nil {
 		return err
+	}
+	if order.Args, err = s.l.databases.ExpandBuildArgs(name, order.Args); err != nil {
+		return err
+	}
+	if order.ProjectTags {
+		if order.Tags, err = s.l.images.Tags(ctx, order.Project, nil); err != nil {
+			return err
+		}
 	}
 	return s.l.broker.UploadSource(ctx, target, order, source)
 }

@@ -43,8 +43,9 @@ func (l *leader) openDeploys() (err error) {
 			}
 			return s, nil
 		},
-		DomainURL:  l.domainURL,
-		Operations: l.operations,
+		DomainURL:      l.domainURL,
+		BoundVariables: l.databases.BoundVariables,
+		Operations:     l.operations,
 		WithEngine: func(ctx context.Context, who app.Principal, use func(*apply.Env) error) error {
 			return l.forks.WithEngine(ctx, who, use)
 		},

@@ -1,0 +1,155 @@
+package source
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"lattice/app"
+	"lattice/apply"
+	"lattice/apply/compose"
+	"lattice/apply/localpath"
+	"lattice/apply/yaml"
+	"lattice/internal/procfile"
+)
+
+// ProcfileName is the file that lists an app's processes on Heroku and similar platforms.
+const ProcfileName = "Procfile"
+
+// Process types that have a meaning.
+const (
+	WebProcess     = "web"     // gets the requests
+	releaseProcess = "release" // runs once, before the others get a new version
+)
+
+// ReadProcfile returns the commands in a directory's Procfile by process type, or nil if there is no such file.
+func ReadProcfile(dir string) (map[string]string, error) {
+	path := filepath.Join(dir, ProcfileName)
+	if !localpath.IsFile(path) {
+		return nil, nil
+	}
+
+	file, err := ReadFile(nil, path)
+	if err != nil {
+		return nil, err
+	}
+	return procfile.Commands(strings.TrimPrefix(string(file.Content), "\uFEFF")), nil
+}
+
+// A ProcfileApp is a directory with a Procfile, which is deployed as a Compose project.
+type ProcfileApp struct {
+	Name      string            // as which the directory is deployed
+	Project   string            // for a fork, its parent
+	Dir       string            // the build context, as the Compose file names it
+	Processes map[string]string // the commands, by process type
+
+	Recipe    Recipe
+	Port      int               // the default of PORT; 0: app.DefaultPort
+	Variables []string          // of the project's bindings, which each process gets
+	Args      []string          // the variables that the build gets
+	Secrets   map[string]string // as in app.Build
+}
+
+// ServiceName returns the service of a process type. In a project that has another name, the names begin with the directory's, so that
+// several directories can share it.
+func (p ProcfileApp) ServiceName(process string) string {
+	switch {
+	case p.Name == p.Project:
+		return compose.AppName(process)
+	case process == WebProcess:
+		return p.Name
+	}
+	return compose.AppName(p.Name + "-" + process)
+}
+
+// ComposeFile returns the equivalent Compose file. Each service gets the project's variables through an optional .env beside that file.
+func (p ProcfileApp) ComposeFile() ([]byte, error) {
+	services := map[string]any{}
+	for process := range p.Processes {
+		name := p.ServiceName(process)
+		if services[name] != nil {
+			return nil, apply.Fail(apply.BadInput, fmt.Errorf("two processes in the Procfile would both be called %s: rename one", name))
+		}
+		services[name] = p.service(process)
+	}
+
+	file := map[string]any{"services": services}
+	if len(p.Secrets) > 0 {
+		secrets := map[string]any{}
+		for _, name := range p.Secrets {
+			secrets[name] = map[string]any{"external": true}
+		}
+		file["secrets"] = secrets
+	}
+
+	encoded, err := json.Marshal(file)
+	if err != nil {
+		return nil, err
+	}
+	return yaml.FromJSON(encoded)
+}
+
+func (p ProcfileApp) service(process string) map[string]any {
+	port := "${PORT:-" + strconv.Itoa(cmp.Or(p.Port, app.DefaultPort)) + "}"
+	env := map[string]string{"PORT": port}
+	for _, variable := range p.Variables {
+		env[variable] = "${" + variable + "}"
+	}
+
+	s := map[string]any{
+		"build":       p.build(),
+		"init":        true,
+		"environment": env,
+		"env_file":    []any{map[string]any{"path": ".env", "required": false}},
+	}
+	s["command"] = commandOf(p.Processes[process])
+	if p.Recipe == FromBuildpacks { // the launcher sets the variables of the buildpacks, such as PATH
+		s["entrypoint"] = []string{"/cnb/lifecycle/launcher", "--"}
+	}
+
+	if process == releaseProcess {
+		s["restart"] = "no"
+		return s
+	}
+	s["restart"] = "always"
+	if p.Processes[releaseProcess] != "" {
+		s["depends_on"] = map[string]any{p.ServiceName(releaseProcess): map[string]string{"condition": "service_completed_successfully"}}
+	}
+	if process == WebProcess {
+		host := app.App{Name: app.JoinName(p.ServiceName(process), p.Project)}.DefaultHost(0)
+		s["expose"] = []string{port}
+		s["x-lattice"] = map[string]any{"routes": []string{host}}
+	}
+	return s
+}
+
+func (p ProcfileApp) build() any {
+	build := map[string]any{"context": literal(p.Dir)}
+	if len(p.Args) > 0 {
+		build["args"] = p.Args
+	}
+	if len(p.Secrets) > 0 {
+		build["secrets"] = slices.Sorted(maps.Values(p.Secrets))
+	}
+	return build
+}
+
+// plainCommand matches a command line that a shell would only split into words.
+var plainCommand = regexp.MustCompile(`^[\w./-]+( +[\w./:=,@+-]+)*$`)
+
+// commandOf returns the arguments for a line of a Procfile. A plain one also works in an image without a shell.
+func commandOf(line string) []string {
+	if words := strings.Fields(line); plainCommand.MatchString(line) && words[0] != "exec" {
+		return words
+	}
+	return []string{"/bin/sh", "-c", literal(line)}
+}
+
+// literal keeps Compose from substituting variables in a text.
+func literal(text string) string { return strings.ReplaceAll(text, "$", "$$") }

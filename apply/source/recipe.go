@@ -1,0 +1,144 @@
+package source
+
+import (
+	"cmp"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"lattice/app"
+	"lattice/app/buildpacks"
+	"lattice/apply"
+	"lattice/apply/localpath"
+)
+
+// A Recipe says how a directory becomes an image. The zero value means that Lattice knows no way.
+type Recipe string
+
+// Recipes, in the order in which RecipeOf tries them.
+const (
+	FromDockerfile Recipe = "Dockerfile"
+	FromBuildpacks Recipe = "buildpacks"
+	StaticSite     Recipe = "static site"
+)
+
+// RecipeOf returns how a directory is built.
+func RecipeOf(dir string) Recipe {
+	switch {
+	case !localpath.IsMissing(filepath.Join(dir, "Dockerfile")):
+		return FromDockerfile
+	case NeedsBuildpacks(dir):
+		return FromBuildpacks
+	case localpath.IsFile(filepath.Join(dir, "index.html")):
+		return StaticSite
+	}
+	return ""
+}
+
+// AdviceOnSource says what a directory needs in order to be deployed.
+const AdviceOnSource = "add a compose.yaml, a lattice.yaml, a Dockerfile or an index.html, " +
+	"or a file that buildpacks recognize, such as package.json"
+
+// Means names what builds the directory, for messages.
+func (r Recipe) Means() string {
+	return map[Recipe]string{FromDockerfile: "the Dockerfile", FromBuildpacks: "buildpacks", StaticSite: "a static file server"}[r]
+}
+
+// staticDockerfile needs no base image, because every container has the helper. The helper also refuses dotfiles by itself.
+const staticDockerfile = `FROM scratch
+COPY --chmod=755 --exclude=**/.* --exclude=!.well-known . /site
+USER 65534:65534
+EXPOSE 8080
+CMD ["` + app.HelperProgram + `", "serve", "/site"]
+`
+
+// Apply returns b as it builds a directory of this kind. b must name neither a builder nor a Dockerfile other than the default.
+func (r Recipe) Apply(b app.Build) app.Build {
+	switch r {
+	case FromBuildpacks:
+		b.Dockerfile = ""
+		b.Builder = buildpacks.AutoBuilder
+	case StaticSite:
+		b.Dockerfile = ""
+		b.Inline = staticDockerfile
+		b.Args = nil
+	}
+	return b
+}
+
+// A Dockerfile has the facts that a deploy needs about the file of that name. The lists are sorted.
+type Dockerfile struct {
+	Args    []string // the names that ARG declares
+	Secrets []string // the IDs that RUN --mount=type=secret uses
+	Ports   []int    // the TCP ports that its last stage exposes by number, without the base image's
+}
+
+var (
+	continuation = regexp.MustCompile(`\\[ \t]*\r?\n(?:[ \t]*(?:#.*)?\r?\n)*`)
+	argWord      = regexp.MustCompile(`(\w[\w.-]*)(?:=(?:"(?:\\.|[^"])*"|'[^']*'|\S)*)?`) // NAME or NAME=DEFAULT
+)
+
+// ReadDockerfile describes the Dockerfile in a directory. If that can't be read, the result is zero, and the build says why.
+func ReadDockerfile(dir string) Dockerfile {
+	file, _ := ReadFile(nil, filepath.Join(dir, "Dockerfile"))
+	return parseDockerfile(string(file.Content))
+}
+
+func parseDockerfile(text string) (d Dockerfile) {
+	for line := range strings.Lines(continuation.ReplaceAllString(text, " ")) {
+		words := strings.Fields(line)
+		if len(words) == 0 {
+			continue
+		}
+
+		switch strings.ToUpper(words[0]) {
+		case "FROM":
+			d.Ports = nil
+		case "ARG":
+			for _, match := range argWord.FindAllStringSubmatch(strings.Join(words[1:], " "), -1) {
+				d.Args = append(d.Args, match[1])
+			}
+		case "EXPOSE":
+			d.Ports = append(d.Ports, tcpPorts(words[1:])...)
+		case "RUN":
+			d.Secrets = append(d.Secrets, mountedSecrets(words[1:])...)
+		}
+	}
+
+	d.Args = apply.SortedSet(d.Args)
+	d.Secrets = apply.SortedSet(d.Secrets)
+	d.Ports = slices.Compact(slices.Sorted(slices.Values(d.Ports)))
+	return d
+}
+
+// tcpPorts returns the ports among the arguments of EXPOSE that are single TCP ports.
+func tcpPorts(words []string) (ports []int) {
+	for _, word := range words {
+		if port, err := strconv.ParseUint(strings.TrimSuffix(word, "/tcp"), 10, 16); err == nil && port > 0 {
+			ports = append(ports, int(port))
+		}
+	}
+	return ports
+}
+
+// mountedSecrets returns the IDs of the secrets in the flags of RUN. A mount without an ID is named after its target.
+func mountedSecrets(words []string) (ids []string) {
+	for _, word := range words {
+		if !strings.HasPrefix(word, "--") {
+			break
+		}
+
+		options := map[string]string{}
+		for option := range strings.SplitSeq(strings.TrimPrefix(word, "--mount="), ",") {
+			key, value, _ := strings.Cut(option, "=")
+			options[key] = value
+		}
+		target := options["target"] + options["dst"] + options["destination"]
+		if id := cmp.Or(options["id"], target[strings.LastIndexByte(target, '/')+1:]); options["type"] == "secret" && id != "" {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}

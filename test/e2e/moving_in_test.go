@@ -1,0 +1,109 @@
+package e2e
+
+import (
+	"net/http"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"lattice/test/tier"
+)
+
+// TestDocsFromHeroku follows the guide with real Flask, psycopg2 and PostgreSQL, and a dump in Heroku's format.
+func TestDocsFromHeroku(t *testing.T) {
+	tier.Long(t, "deploys")
+	t.Parallel()
+	h := newLab(t, "one").host("one")
+	home := h.homeWithLtc()
+	h.up()
+	h.mirrorTutorialImages("postgres:18")
+	shell := h.readersShell(home, "shop")
+
+	const connect = "import os, time, psycopg2\ndb = psycopg2.connect(os.environ['DATABASE_URL'])\ndb.autocommit = True\nsql = db.cursor()\n"
+	dir := h.folder("ann/shop", map[string]string{
+		".env":       "DATABASE_URL=postgres://localhost/development\n",
+		"Dockerfile": "FROM python:3.13\nWORKDIR /app\nCOPY . .\nARG DATABASE_URL\nRUN python worker.py --check\n",
+		"migrate.py": connect + "sql.execute('CREATE TABLE IF NOT EXISTS runs (word text)')\n" +
+			"sql.execute('INSERT INTO runs VALUES (%s)', [os.environ.get('WORD', 'none')])\nassert os.environ.get('WORD') != 'bad'\n",
+		"worker.py": "import os, sys\nassert os.environ['DATABASE_URL'].startswith('postgresql://app:')\n" +
+			"if '--check' in sys.argv: sys.exit()\n" + connect + "sql.execute('TABLE runs')\ntime.sleep(9999)\n",
+		"app.py": connect + "import flask\napp = flask.Flask('shop')\n@app.route('/')\ndef count():\n" +
+			"    sql.execute('SELECT count(*) FROM orders')\n    return '%d orders' % sql.fetchone()\n",
+	})
+	h.script(home, `ltc service create old postgres; ltc service shell old -- -c 'CREATE TABLE orders AS SELECT generate_series(1, 3)'
+		ltc exec old -- pg_dump -U app -Fc --no-owner --no-acl app >latest.dump </dev/null`)
+
+	try(t, "guides/from-heroku.md", shell)
+
+	expectText(t, h.script(dir, "ltc env set --project shop WORD=good; ! ltc env set --project shop WORD=bad"), "AssertionError")
+	expectText(t, h.script(dir, "ltc service password db.shop; ltc deploy"), "shop is deployed")
+	expectText(t, h.mustGet("shop."+domain, "/"), "3 orders")
+	expectText(t, h.ltc("service", "shell", "db.shop", "--", "-Atc", "SELECT string_agg(word, ' ') FROM runs"), "none good bad")
+	if worker := h.status("worker.shop"); worker.RunningCount() != 1 {
+		t.Errorf("the worker doesn't run: %+v", worker.Instances)
+	}
+
+	h.ltc("fork", "shop", "trial")
+	expectText(t, h.script(dir, "ltc deploy --project trial"), "is deployed")
+	expectText(t, h.ltc("exec", "worker.trial", "--", "sh", "-c", "echo ${DATABASE_URL#*@}"), "db.trial.")
+}
+
+// TestDirectoriesWithoutAComposeFile deploys small equivalents of what people bring.
+func TestDirectoriesWithoutAComposeFile(t *testing.T) {
+	tier.Long(t, "deploys")
+	t.Parallel()
+	h := newLab(t, "one").host("one")
+	h.up()
+	h.bring("box:1", boxImage(t))
+	runImage := imageFile{name: "cnb/run.toml", text: "[[images]]\nimage = \"cluster/run:1\"\n", mode: 0o644}
+	h.bring("run:1", boxImage(t))
+	h.bring("packs:1", withFiles(t, boxImage(t), []string{"CNB_USER_ID=1000", "CNB_GROUP_ID=1000"},
+		append(builderFiles(t, buildScript), runImage)...))
+	h.script(h.dir, "printf hush | ltc secret set token --project secret; ltc env set --project chosen PORT=5000")
+
+	const (
+		base       = "FROM cluster/box:1\nCOPY . /www\nSTOPSIGNAL SIGKILL\n"
+		httpd      = "/bin/busybox httpd -f -h /www -p "
+		packed     = "/bin/busybox httpd -f -h /workspace -p $PORT"
+		descriptor = `io.buildpacks.builder = "cluster/packs:1"`
+	)
+	for name, c := range map[string]struct {
+		files        map[string]string
+		output, page string // page is empty if nothing is served
+	}{
+		"static": {map[string]string{".env": "secret", ".well-known/a": "a"}, "static site", "static"},
+		"unsaid": {map[string]string{"Dockerfile": base + "CMD " + httpd + "4000"}, "listens on port 4000", "unsaid"},
+		"chosen": {map[string]string{"Dockerfile": base + "CMD " + httpd + "$PORT"}, "is deployed", "chosen"},
+		"bot":    {map[string]string{"Dockerfile": base + "CMD /bin/busybox sleep 9999"}, "runs as a worker", ""},
+		"fixed":  {map[string]string{"Dockerfile": base, "Procfile": "web: " + httpd + "4000"}, "listens on port 4000", "fixed"},
+		"silent": {map[string]string{"Dockerfile": base, "Procfile": "web: /bin/busybox sleep 9999"}, "doesn't accept requests", ""},
+		"secret": {map[string]string{"Dockerfile": base + "USER 0\n" +
+			"RUN --mount=type=secret,id=token /bin/busybox cp /run/secrets/token /www/index.html\nCMD " + httpd + "8080"}, "is deployed", "hush"},
+		"packed": {map[string]string{"app.sh": "", "project.toml": descriptor, "Procfile": "web: " + packed + "\nrelease: /bin/busybox true"},
+			"built with buildpacks", "packed"},
+		"composed": {map[string]string{"app.sh": strings.ReplaceAll(packed, "$PORT", "8080"), "project.toml": descriptor,
+			"compose.yaml": "services: {web: {build: ., init: true, x-lattice: {routes: ['composed:8080']}}}"}, "is deployed", "composed"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c.files["index.html"] = name
+			cmd := h.command(filepath.Join(filepath.Dir(h.binary), "ltc"), "deploy", h.folder(name, c.files))
+			out, err := cmd.CombinedOutput()
+			if (err != nil) != (name == "silent") || !strings.Contains(string(out), c.output) {
+				t.Fatalf("got %v, want %q in:\n%s", err, c.output, out)
+			}
+			if c.page == "" {
+				return
+			}
+
+			if _, page, err := h.get(name+"."+domain, "/"); page != c.page {
+				t.Errorf("got %q and %v, want %q after:\n%s", page, err, c.page, out)
+			}
+			for path, want := range map[string]int{"/.env": http.StatusNotFound, "/.well-known/a": http.StatusOK} {
+				if status, _, _ := h.get(name+"."+domain, path); name == "static" && status != want {
+					t.Errorf("%s has the status %d, want %d", path, status, want)
+				}
+			}
+		})
+	}
+}
