@@ -87,12 +87,22 @@ func TestMajorChange(t *testing.T) {
 		{"registry.lan:5000/own:1 PG_MAJOR=17", "registry.lan:5000/own:2 PG_MAJOR=18", "2.x", "17 to 18"},
 		{"mariadb:11.4.1", "mariadb:11.8.1", "11.x", "11.4 to 11.8"},
 		{"mariadb:11 MARIADB_VERSION=1:11.4.12+maria", "mariadb:11 MARIADB_VERSION=1:11.8.8+maria", "", "11.4 to 11.8"},
-		{"redis REDIS_VERSION=7.4.1", "redis REDIS_DOWNLOAD_URL=https://example.com/tags/8.0.1.tar.gz", "", "7 to 8"},
+		{"redis REDIS_VERSION=7.4.1", "redis REDIS_DOWNLOAD_URL=https://example.com/tags/8.0.1.tar.gz", "", "7.4 to 8.0"},
+		{"redis:8 REDIS_VERSION=8.6.1", "redis:8 REDIS_VERSION=8.8.0", "", "8.6 to 8.8"},
+		{"redis:8.6.0", "redis:8.6.1", "8.x", ""},
 		{"valkey/valkey:8.0", "valkey/valkey:8.1", "x", ""},
 		{"nginx:1", "nginx:2", "x", ""},
 	} {
 		if got := MajorChange(image(c.from), image(c.to), c.pattern); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("%s to %s: got %q, want %q", c.from, c.to, got, c.want)
+		}
+	}
+}
+
+func TestMayBeMajor(t *testing.T) {
+	for pair, want := range map[[2]string]bool{{"8.8", "8"}: true, {"8.8", "8.8"}: true, {"8.8", "8.6"}: false, {"18", "1"}: false} {
+		if got := MayBeMajor(pair[0], pair[1]); got != want {
+			t.Errorf("%q: got %v", pair, got)
 		}
 	}
 }

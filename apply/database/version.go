@@ -42,6 +42,11 @@ func (t *Template) Major(i Image) string {
 	return cmp.Or(firstGroup(t.MajorInEnv, i.Env...), firstGroup(t.MajorInTag, tag))
 }
 
+// MayBeMajor reports whether a result of Major can be the version that was recorded. Older records of Redis lack the minor version.
+func MayBeMajor(major, recorded string) bool {
+	return major == recorded || strings.HasPrefix(major, recorded+".")
+}
+
 // A VariantRule recognizes the system that an image is built on, by regular expressions.
 type VariantRule struct {
 	Name  string `json:"name"`

@@ -1,8 +1,8 @@
 // Package databases creates, upgrades and removes managed databases, from the templates in apply/database.
 // Each is an ordinary app with a volume, and an app.Service with the same name. Nothing here runs unless a user has asked for it.
 //
-// record.go has what is stored and the pure decisions, upgrade.go the change to another major version, password.go the change of
-// a password, and restore.go what a backup needs.
+// record.go has what is stored and the pure decisions, upgrade.go and trial.go the change to another major version, password.go
+// the change of a password, and restore.go what a backup needs.
 package databases
 
 import (
@@ -210,7 +210,8 @@ func (m *Manager) createApp(
 	if err != nil {
 		return err
 	}
-	if (wanted.Major != "" && wanted.Major != found.Major) || database.SortsDifferently(wanted.Variant, found.Variant) {
+	isOtherMajor := wanted.Major != "" && !database.MayBeMajor(found.Major, wanted.Major)
+	if isOtherMajor || database.SortsDifferently(wanted.Variant, found.Variant) {
 		return app.Conflict("%s still has the data of %s %s, which %s can't use: create it with an image of that version and then upgrade it, "+
 			"or delete the data with 'ltc service remove %[1]s --delete-data'", name, t.Name, describe(wanted), a.Image)
 	}
@@ -366,9 +367,12 @@ func (m *Manager) checkImage(ctx context.Context, s service, next app.App) error
 	}
 
 	was := s.Versions[0].DatabaseVersion
-	if was.Variant == "" { // version 0.3.0 didn't record it
+	if was.Variant == "" { // older records lack it, and Redis's minor version
 		running, _ := m.identify(ctx, s.template, s.status.App) // without the image, its tag still tells
 		was.Variant = running.Variant
+		if database.MayBeMajor(running.Major, was.Major) {
+			was.Major = running.Major
+		}
 	}
 
 	upgrade := app.NewRemedy("converts the data, and keeps the original", "service", "upgrade", next.Name, next.Image)

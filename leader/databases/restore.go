@@ -47,10 +47,11 @@ func (m *Manager) Describe(key app.VolumeKey) app.DatabaseBackup {
 
 // canRead reports whether the image of v can use the data in a backup.
 func (v version) canRead(b app.VolumeBackup) bool {
-	if v.Volume == b.Volume.Name && v.Major == b.Database.Major {
+	hasMajor := database.MayBeMajor(v.Major, b.Database.Major)
+	if v.Volume == b.Volume.Name && hasMajor {
 		return !database.SortsDifferently(v.Variant, b.Database.Variant)
 	}
-	return v.Major != "" && v.Major == b.Database.Major && v.Variant == b.Database.Variant
+	return v.Major != "" && hasMajor && v.Variant == b.Database.Variant
 }
 
 // volumeFor returns the name of a new volume for a backup, which is the one that it had if that is free.

@@ -68,15 +68,23 @@ discard() {
 	source_cli shutdown nosave >/dev/null 2>&1 || true
 }
 
+explain_refusal() {
+	! grep -aq 'foreign type' "$work/source.log" ||
+		die "The dump has values that only Redis can read, such as its newer streams, or hashes whose fields expire." \
+			"Import it into a database from the template redis."
+	die "The dump can't be read, or doesn't fit into memory. $(grep -a ' # ' "$work/source.log" | grep -av WARNING | tail -n 2)"
+}
+
 serve() {
 	modules=$(cli module list | sed -n 's/^\(\/.*\.so\)$/--loadmodule \1/p')
+	# Valkey only tries the files of newer versions of Redis if it's told to. It still refuses a type of value that it doesn't know.
+	[ -z "$(config rdb-version-check)" ] || modules="$modules --rdb-version-check relaxed"
 	# shellcheck disable=SC2086
 	setsid "$server" --port $source_port --bind 127.0.0.1 --dir "${1%/*}" --dbfilename "${1##*/}" --save '' --databases "$(config databases)" \
 		--repl-diskless-sync yes --repl-diskless-sync-delay 0 $modules </dev/null >"$work/source.log" 2>&1 &
 	{ echo 1000 >/proc/$!/oom_score_adj; } 2>/dev/null || true
 	until [ "$(source_cli ping 2>&1)" = PONG ]; do
-		kill -0 $! 2>/dev/null ||
-			die "The dump can't be read, or doesn't fit into memory. $(grep -a ' # ' "$work/source.log" | grep -av WARNING | tail -n 2)"
+		kill -0 $! 2>/dev/null || explain_refusal
 		sleep 0.1
 	done
 }

@@ -14,8 +14,9 @@ x-template:
   extension: .rdb
   local_only: [--bind, 127.0.0.1]
   repositories: [redis]
-  major_in_env: ^REDIS_(?:VERSION=|DOWNLOAD_URL=.*[/-])(\d+)\.
-  major_in_tag: ^(\d+)
+  # Minor versions change the format of the files: 8.6 can't read what 8.8 has saved.
+  major_in_env: ^REDIS_(?:VERSION=|DOWNLOAD_URL=.*[/-])(\d+\.\d+)
+  major_in_tag: ^(\d+(?:\.\d+)?)
 
 services:
   server:
