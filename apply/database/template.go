@@ -44,6 +44,8 @@ type Template struct {
 	UnusedVolumes []string `json:"unused_volumes"`  // paths that some images declare as volumes, and that must not get one
 	LocalOnly     []string `json:"local_only"`      // the arguments that keep other containers from connecting
 
+	CertificateVariable string `json:"certificate_variable"` // gets the server's certificate and key, if it needs them
+
 	InForks []ForkArgs `json:"in_forks"`
 
 	Program   string `json:"program"`   // the server, by which a container is recognized
@@ -145,6 +147,13 @@ func (t *Template) App(ctx context.Context, name string, v app.DatabaseVersion, 
 	a.Volumes = []app.Volume{{Source: v.Volume, Path: t.DataPath}}
 	for _, at := range t.UnusedVolumes {
 		a.Volumes = append(a.Volumes, app.Volume{Source: app.NoVolume, Path: at})
+	}
+	if t.CertificateVariable != "" {
+		service := app.Service{Name: name}
+		service.App, _ = app.SplitName(name)
+		if a.Env[t.CertificateVariable], err = newCertificate(service.Host()); err != nil {
+			return app.App{}, fmt.Errorf("make a certificate for %s: %w", name, err)
+		}
 	}
 	return a.WithDefaults(), nil
 }

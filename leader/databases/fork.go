@@ -132,7 +132,7 @@ func (m *Manager) Refresh(ctx context.Context, p app.Project, apps []app.App) ([
 			if err != nil {
 				return nil, err
 			}
-			a = withStartupOf(a, fresh)
+			a = withStartupOf(parent.template, a, fresh)
 		}
 		if volumeAt(a, parent.template.DataPath) != current.Volume {
 			a = serving(parent.template, a, current, &change{Args: a.Args})

@@ -136,7 +136,7 @@ func (m *Manager) runWithPassword(ctx context.Context, s service, password strin
 	}
 
 	db, err := m.start(ctx, name, func(a app.App) app.App {
-		a = withStartupOf(a, fresh)
+		a = withStartupOf(s.template, a, fresh)
 		a.Env = maps.Collect(maps.All(a.Env))
 		for _, key := range keysWith(fresh.Env, password) {
 			a.Env[key] = password
@@ -157,9 +157,13 @@ func (m *Manager) runWithPassword(ctx context.Context, s service, password strin
 	return m.cfg.Scheduler.ForgetRevisions(name) // they have the former password
 }
 
-// withStartupOf returns a with the parts of another app that give a server its password. Apps from version 0.3.0 lack them.
-// A command that its user has set stays.
-func withStartupOf(a, other app.App) app.App {
+// withStartupOf returns a with the parts of another app that give a server its password and its certificate. Apps from version 0.3.0
+// lack them. A command that its user has set stays.
+func withStartupOf(t *database.Template, a, other app.App) app.App {
+	if _, isSet := a.Env[t.CertificateVariable]; !isSet && t.CertificateVariable != "" {
+		a.Env = maps.Collect(maps.All(a.Env))
+		a.Env[t.CertificateVariable] = other.Env[t.CertificateVariable]
+	}
 	if len(a.Command) == 0 {
 		a.Command = other.Command
 	}

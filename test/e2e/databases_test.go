@@ -38,7 +38,7 @@ func engines() []engine {
 		schema: "CREATE TABLE words (id serial, word text);" + view +
 			"CREATE FUNCTION low() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.word = lower(NEW.word); RETURN NEW; END';" +
 			"CREATE TRIGGER low BEFORE INSERT ON words FOR EACH ROW EXECUTE FUNCTION low();",
-		client:  `psql -qAt "$DATABASE_URL" -c "` + sqlRead + `"`,
+		client:  `PGSSLMODE=require psql -qAt "$DATABASE_URL" -c "` + sqlRead + `"`,
 		compose: "environment: {POSTGRES_USER: shop, POSTGRES_PASSWORD: pw}, volumes: ['./data:/var/lib/postgresql/data']",
 		tricky:  "CREATE ROLE anon; CREATE POLICY own ON words TO anon USING (true); ALTER DATABASE app SET work_mem = '7MB';",
 		inspect: "SELECT * FROM pg_policies; SHOW work_mem;",

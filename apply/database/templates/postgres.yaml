@@ -17,6 +17,7 @@ x-template:
   commands: postgres.sh
   extension: .sql
   local_only: [-c, listen_addresses=127.0.0.1]
+  certificate_variable: SERVER_CERTIFICATE
   # A fork has no standbys, archive or publishers. Its commits would wait for them, and its WAL would pile up.
   in_forks:
     - args: [--synchronous_standby_names=, --archive_mode=off]
@@ -55,6 +56,7 @@ services:
     healthcheck:
       # The image doesn't notice if its first start was interrupted, so one login has to work.
       # Restored data may have another password, so each container sets its own before it's ready.
+      # Some drivers and apps insist on TLS, but don't check the certificate. cp gives its file the right owner and mode.
       test: |
         pg_isready -h 127.0.0.1 -U app || exit 1
         [ ! -e /dev/shm/.password ] || exit 0
@@ -63,6 +65,13 @@ services:
             PGOPTIONS='-c log_statement=none -c synchronous_commit=local' psql -Xwq -U app -d template1
         else
           PGPASSWORD=$$POSTGRES_PASSWORD psql -Xw -h 127.0.0.1 -U app -c '' && sync -f $$PGDATA && touch $$PGDATA/.initialized || exit 1
+        fi
+        cd $$PGDATA
+        lacks_tls="SELECT 1 WHERE current_setting('ssl') = 'off' AND coalesce(current_setting('ssl_library', true), '?') <> ''"
+        if [ -n "$$SERVER_CERTIFICATE" ] && ! grep -q ^ssl postgresql.conf && [ "$$(psql -XwAt -U app -c "$$lacks_tls" template1)" ]; then
+          cp -p PG_VERSION lattice.pem && echo "$$SERVER_CERTIFICATE" | base64 -d >lattice.pem && sync lattice.pem &&
+            printf '\n%s\n' "ssl_cert_file = 'lattice.pem'" "ssl_key_file = 'lattice.pem'" 'ssl = on' >>postgresql.conf &&
+            psql -Xwq -U app -o /dev/null -c 'SELECT pg_reload_conf()' template1
         fi
         touch /dev/shm/.password
       interval: 5s
