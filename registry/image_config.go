@@ -22,6 +22,8 @@ type ImageConfig struct {
 	Volumes []string   // clean paths that the image declares as volumes; not nil
 	Check   *app.Check // the image's HEALTHCHECK, or nil
 	Env     []string   // as NAME=value
+
+	Entrypoint []string
 }
 
 // ImageConfig returns the configuration of an image with a digest that Resolve has returned. ctx, owner and as are as
@@ -55,6 +57,7 @@ func parseImageConfig(data []byte) (ImageConfig, error) {
 			Healthcheck app.Healthcheck
 			Shell       []string
 			Env         []string
+			Entrypoint  []string
 		} `json:"config"`
 	}
 
@@ -65,7 +68,7 @@ func parseImageConfig(data []byte) (ImageConfig, error) {
 		return ImageConfig{}, app.Invalid("it declares too many volumes: %d (maximum %d)", n, app.MaxImageVolumes)
 	}
 
-	c := ImageConfig{Volumes: []string{}, Env: image.Config.Env}
+	c := ImageConfig{Volumes: []string{}, Env: image.Config.Env, Entrypoint: image.Config.Entrypoint}
 	for p := range image.Config.Volumes {
 		c.Volumes = append(c.Volumes, path.Clean("/"+p))
 	}

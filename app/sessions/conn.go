@@ -167,6 +167,22 @@ func WaitOpened(l Conn) (Opened, error) {
 	}
 }
 
+// WaitAccepted returns the next connection of a KindListen session.
+func WaitAccepted(l Conn) (Accepted, error) {
+	for {
+		ch, data, err := l.Receive()
+		var c Control
+		switch {
+		case err != nil:
+			return Accepted{}, err
+		case ch == ChanEnd:
+			return Accepted{}, cmp.Or(endError(data), errors.New("the session ended"))
+		case ch == ChanControl && json.Unmarshal(data, &c) == nil && c.Accepted != nil:
+			return *c.Accepted, nil
+		}
+	}
+}
+
 // HalfCloseConn is a connection whose directions can be closed separately.
 type HalfCloseConn interface {
 	io.ReadWriteCloser

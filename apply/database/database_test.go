@@ -107,6 +107,25 @@ func TestMayBeMajor(t *testing.T) {
 	}
 }
 
+func TestCanDump(t *testing.T) {
+	for _, c := range []struct {
+		template, next, old string
+		want                bool
+	}{
+		{"postgres", "18", "17", true},
+		{"postgres", "10", "9.6", true},
+		{"postgres", "18", "18", true},
+		{"postgres", "17", "18", false},
+		{"postgres", "18", "", false},
+		{"mariadb", "11.8", "11.4", false},
+	} {
+		template, _ := Find(c.template)
+		if got := template.CanDump(c.next, c.old); got != c.want {
+			t.Errorf("%+v: got %v", c, got)
+		}
+	}
+}
+
 func TestChooseImage(t *testing.T) {
 	for wanted, want := range map[string]string{
 		"":                 "lan:5000/pg:17@sha256:1",

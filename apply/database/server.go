@@ -22,7 +22,7 @@ import (
 var ErrInterrupted = errors.New("the command in the database's container was killed, or its connection was lost")
 
 // maxMessage is how much of a command's messages is kept, in bytes.
-const maxMessage = 2000
+const maxMessage = 8000
 
 // A Server is a running container with one of the templates' engines. It need not be a managed database.
 type Server struct {
@@ -185,26 +185,18 @@ func (s *Server) detectKept(ctx context.Context) ([]string, error) {
 	return s.Kept(ctx)
 }
 
-// Export writes all databases and users to an empty directory in the container.
-func (s *Server) Export(ctx context.Context, dir string) error {
-	return s.run(ctx, s.request("export_to", dir), nil, io.Discard)
-}
-
-// Load fills a new server from the directory of an Export, and returns when the data is on the disk.
-func (s *Server) Load(ctx context.Context, dir string) error {
-	return s.run(ctx, s.request("load_from", dir, s.Template.DataPath), nil, io.Discard)
-}
-
 // request returns the request that calls a function of the template's script. The app's command may have a password,
 // so it's passed as a variable.
 func (s *Server) request(function string, args ...string) sessions.Request {
 	common, _ := files.ReadFile("templates/common.sh") // both are embedded
 	engine, _ := files.ReadFile("templates/" + s.Template.Commands)
+	filter, _ := files.ReadFile("templates/" + strings.TrimSuffix(s.Template.Commands, ".sh") + ".awk") // few engines have one
 	return sessions.Request{
 		Kind:    sessions.KindExec,
 		Command: append(sessions.DatabaseCommand(function), args...),
 		Env: []string{
 			"LATTICE_SCRIPT=" + string(common) + string(engine) + "connect\n\"$@\"",
+			"LATTICE_AWK=" + string(filter),
 			"LATTICE_APP=" + s.App.Name,
 			fmt.Sprint("LATTICE_LIMIT=", s.LimitMB<<10),
 			"LATTICE_DATABASE=" + s.Database,

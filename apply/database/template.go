@@ -44,6 +44,9 @@ type Template struct {
 	UnusedVolumes []string `json:"unused_volumes"`  // paths that some images declare as volumes, and that must not get one
 	LocalOnly     []string `json:"local_only"`      // the arguments that keep other containers from connecting
 
+	HasSchema          bool `json:"has_schema"`           // an upgrade can try that first
+	DumpsOlderVersions bool `json:"dumps_older_versions"` // its tool writes their schemas as its own version needs them
+
 	CertificateVariable string `json:"certificate_variable"` // gets the server's certificate and key, if it needs them
 
 	InForks []ForkArgs `json:"in_forks"`

@@ -1,6 +1,7 @@
 package apps
 
 import (
+	"archive/tar"
 	"cmp"
 	"compress/gzip"
 	"context"
@@ -8,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -167,7 +169,8 @@ func newServiceImport(st *cmdutil.Streams) *cobra.Command {
 		Short: "Replace a database's data with a dump",
 		Long: `Replace a database's data with a dump from FILE or standard input, which may be gzipped. The dump is
 loaded beside the current data, and only takes its place if all of it has loaded. The data that it
-replaces stays in the server until you run 'service prune'.
+replaces stays in the server until you run 'service prune'. FILE can also be a directory from
+pg_dump. The command says what it has left out, such as a provider's own extensions.
 
 To run SQL on the existing data instead, pipe it to 'service shell'.`,
 		Example: st.Program + " service import db db.sql\n" + st.Program + " service import db --undo",
@@ -214,6 +217,15 @@ func importDump(ctx context.Context, st *cmdutil.Streams, db databaseTarget, r a
 		}
 		defer f.Close()
 		dump = f
+
+		if info, err := f.Stat(); err == nil && info.IsDir() {
+			if _, err := os.Stat(filepath.Join(file, "toc.dat")); err != nil {
+				return "", unreadable(fmt.Errorf("%s is a directory, but not one from pg_dump: name a file", file))
+			}
+			archive := packed(file)
+			defer archive.Close()
+			dump = archive
+		}
 	}
 	if dump, err = cmdutil.Decompressed(dump); err != nil {
 		return "", unreadable(err)
@@ -223,6 +235,20 @@ func importDump(ctx context.Context, st *cmdutil.Streams, db databaseTarget, r a
 	meter := st.Meter("sent")
 	defer meter.Clear()
 	return db.brain.ImportDatabase(ctx, db.name, r, io.TeeReader(dump, meter))
+}
+
+// packed returns a tar stream of a directory.
+func packed(dir string) io.ReadCloser {
+	r, w := io.Pipe()
+	go func() {
+		archive := tar.NewWriter(w)
+		if err := archive.AddFS(os.DirFS(dir)); err != nil {
+			w.CloseWithError(err)
+			return
+		}
+		w.CloseWithError(archive.Close())
+	}()
+	return r
 }
 
 func newServicePrune(st *cmdutil.Streams) *cobra.Command {

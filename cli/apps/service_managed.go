@@ -225,9 +225,9 @@ func newServiceUpgrade(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "upgrade SERVICE VERSION|IMAGE",
 		Short: "Move a database to another major version",
-		Long: `Move a database to another major version. Its data is dumped, and loaded into a new volume, so apps
-can't connect until that's done. The old volume is kept for 'service rollback'. If the upgrade
-fails or is interrupted, the old version runs again.`,
+		Long: `Move a database to another major version. The new version first tries the schema. Then the data is
+dumped, and loaded into a new volume, and apps can't connect until that's done. The old volume is
+kept for 'service rollback'. If the upgrade fails or is interrupted, the old version runs again.`,
 		Example: st.Program + " service upgrade db 18\n" + st.Program + " service upgrade db pgvector/pgvector:pg18",
 		Args:    cmdutil.RangeArgs(2, 2, "SERVICE, and a VERSION such as 18 or an IMAGE"),
 	}

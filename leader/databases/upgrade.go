@@ -3,10 +3,12 @@ package databases
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"lattice/api/server"
@@ -16,7 +18,7 @@ import (
 	"lattice/operations"
 )
 
-// An upgrade is three ordinary updates of the app:
+// An upgrade is a trial, and then three ordinary updates of the app:
 //
 //  1. The old version restarts without clients, and dumps everything to a temporary volume.
 //  2. The new version starts without clients on a new volume, and loads the dump. The volume's copies then have to catch up.
@@ -31,6 +33,8 @@ const startLimit = 15 * time.Minute // for one update of the app, including the 
 type goal struct {
 	Name   string `json:"name"`   // of the service
 	Volume string `json:"volume"` // of the version that it should run
+
+	Trial string `json:"trial,omitempty"` // the unique name of a task that may be left
 }
 
 var recovery = operations.Recovery[goal]{Kinds: []app.OperationKind{app.OperationUpgrade}}
@@ -62,7 +66,7 @@ func (m *Manager) Upgrade(ctx context.Context, name, image string, check server.
 		}
 
 		failure := m.transfer(ctx, s, to, step)
-		if failure != nil {
+		if failure != nil && m.hasChange(name) {
 			step("That has failed, so the upgrade is being undone")
 		}
 		err = m.settle(operations.ForUndo(ctx), name, step)
@@ -161,7 +165,14 @@ func (m *Manager) transfer(ctx context.Context, s service, to version, step func
 		return fmt.Errorf("it needs two more volumes: %w", err)
 	}
 
-	recovery.Checkpoint(ctx, goal{Name: name, Volume: to.Volume})
+	task := app.JoinName("upgrade-"+strings.ToLower(rand.Text()[:8]), app.ProjectOf(name))
+	recovery.Checkpoint(ctx, goal{Name: name, Volume: to.Volume, Trial: task})
+	defer func() { _ = m.removeTrial(ctx, task) }() // if the store fails, the next leader removes it
+	tried, err := m.tryVersion(ctx, s, to, task, step)
+	if err != nil {
+		return err
+	}
+
 	s.Change = c
 	if err := m.save(name, s.record); err != nil {
 		return err
@@ -174,13 +185,17 @@ func (m *Manager) transfer(ctx context.Context, s service, to version, step func
 	}
 	step("Dumping the data")
 	db.Note = step
-	if err := db.Export(ctx, app.UpgradeDir); err != nil {
+	if err := db.Export(ctx, app.UpgradeDir, tried.tool); err != nil {
 		return fmt.Errorf("dump the data: %w", err)
+	}
+	if err := m.removeTrial(ctx, task); err != nil {
+		return err
 	}
 
 	step("Starting " + to.Image + " on a new volume")
 	db, err = m.start(ctx, name, func(a app.App) app.App {
 		a = transferring(s.template, a, to, c)
+		a.Args = append(a.Args, tried.args...)
 		a.VolumeSettings = withAll.VolumeSettings
 		return a
 	})
@@ -333,6 +348,9 @@ func (m *Manager) finishChange(ctx context.Context, _ app.Operation, g goal) err
 	defer unlock()
 
 	ctx = app.WithPrincipal(operations.ForUndo(ctx), app.ProjectPrincipal(app.ProjectOf(g.Name)))
+	if err := m.removeTrial(ctx, g.Trial); err != nil {
+		return operations.Unsettled(err)
+	}
 	err = m.settle(ctx, g.Name, operations.FromContext(ctx).SetStep)
 	if m.hasChange(g.Name) {
 		return operations.Unsettled(fmt.Errorf("%s isn't running again yet, but all its data is kept: %w", g.Name, err))

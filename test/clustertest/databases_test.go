@@ -32,6 +32,7 @@ type databaseCluster struct {
 
 	server                    atomic.Pointer[clustertest.Process] // the last one that has started
 	unready, badLoad, crashes atomic.Bool
+	badSchema                 atomic.Bool
 }
 
 func addDatabasePrograms(t *testing.T, cluster *clustertest.Cluster) *databaseCluster {
@@ -50,6 +51,12 @@ func addDatabasePrograms(t *testing.T, cluster *clustertest.Cluster) *databaseCl
 	})
 	c.Program("/bin/sh", func(*clustertest.Process) int { return exitCode[c.unready.Load()] })
 	c.Program("sh", func(p *clustertest.Process) int {
+		switch {
+		case slices.Contains(p.Args, "trial"):
+			p.Sleep(app.MaxTaskTimeout)
+		case slices.Contains(p.Args, "try_schema"):
+			return exitCode[!p.Sleep(time.Second) || c.badSchema.Load()]
+		}
 		if !slices.Contains(p.Args, "export_to") && !slices.Contains(p.Args, "load_from") {
 			return 0
 		}
@@ -111,6 +118,9 @@ func (c *databaseCluster) waitReady(name string) (s app.Service) {
 func (c *databaseCluster) expect(want string) {
 	c.t.Helper()
 	s := c.waitReady("db.shop")
+	if tasks := must(c.Tasks(c.t.Context()))(c.t); len(tasks) > 0 {
+		c.t.Errorf("the task %s is left", tasks[0].Name)
+	}
 	rows, _ := os.ReadFile(rowsIn(c.server.Load(), dataDir))
 	if got := fmt.Sprintf("%s, %s, %s", s.Server.Major, rows, c.volumes()); got != want || len(c.server.Load().Args) != 1 {
 		c.t.Fatalf("got %q with the command %v, want %q", got, c.server.Load().Args, want)
@@ -164,6 +174,16 @@ func testDatabaseUpgradeAndRollback(t *testing.T) {
 	c.refuses("can't use the image")(editor.UpgradeDatabase(ctx, "db.shop", "cluster/zebra/postgres:18", ignoreStep))
 	must(0, c.PushImage("cluster/shop/web", editor.token))(t)
 	c.refuses("doesn't say which version")(editor.UpgradeDatabase(ctx, "db.shop", "cluster/shop/web", ignoreStep))
+
+	server := c.server.Load()
+	c.badSchema.Store(true)
+	c.refuses("try the schema in")(editor.UpgradeDatabase(ctx, "db.shop", "18", ignoreStep))
+	c.expect("17, old rows, data")
+	if c.server.Load() != server {
+		t.Error("a failed trial has restarted the database")
+	}
+
+	c.badSchema.Store(false)
 	c.badLoad.Store(true)
 	c.refuses("on its unchanged data")(editor.UpgradeDatabase(ctx, "db.shop", "18", ignoreStep))
 	c.expect("17, old rows, data")
@@ -191,6 +211,23 @@ func testDatabaseUpgradeAndRollback(t *testing.T) {
 	c.expect("18, new rows, data data-2")
 }
 
+func TestDatabaseUpgradeWithoutRoomForATrial(t *testing.T) {
+	clustertest.Virtual(t, func(t *testing.T) {
+		c, _ := newDatabaseCluster(t)
+		a := must(c.App(t.Context(), "db.shop"))(t).App
+		a.MemoryMB = must(c.Cells(t.Context()))(t)[0].Capacity.MemoryMB * 2 / 3
+		must(c.UpdateApp(t.Context(), a, app.RolloutOptions{}, false))(t)
+		time.Sleep(time.Minute)
+
+		var steps []string
+		must(c.UpgradeDatabase(t.Context(), "db.shop", "18", func(step string) { steps = append(steps, step) }))(t)
+		c.expect("18, old rows, data data-2")
+		if !strings.Contains(fmt.Sprint(steps), "no room for a second server") {
+			t.Errorf("got the steps %q", steps)
+		}
+	})
+}
+
 func TestInterruptedDatabaseUpgrade(t *testing.T) {
 	t.Parallel()
 	for _, fault := range []string{"cancel", "brain", "cell", "stop"} {
@@ -203,7 +240,7 @@ func TestInterruptedDatabaseUpgrade(t *testing.T) {
 // testInterruptedDatabaseUpgrade has the fault in each step of an upgrade in turn.
 func testInterruptedDatabaseUpgrade(t *testing.T, fault string) {
 	c, cell := newDatabaseCluster(t)
-	for _, step := range []string{"Restarting", "Dumping", "on a new volume", "Loading", "for its clients"} {
+	for _, step := range []string{"Trying", "Restarting", "Dumping", "on a new volume", "Loading", "for its clients"} {
 		ctx, cancel := context.WithCancel(t.Context())
 		reached := make(chan struct{}, 1)
 		var upgrade sync.WaitGroup

@@ -103,7 +103,7 @@ func (h *hostImage) addPostgres(bin, major string) {
 	for _, name := range strings.Fields("initdb psql pg_isready pg_dump pg_dumpall pg_restore") {
 		h.programs = append(h.programs, bin+name)
 	}
-	for _, name := range strings.Fields("plpgsql dict_snowball libpqwalreceiver pgoutput") {
+	for _, name := range strings.Fields("plpgsql dict_snowball libpqwalreceiver pgoutput unaccent") {
 		h.programs = append(h.programs, bin+"../lib/"+name+".so")
 	}
 

@@ -14,6 +14,15 @@
 #   admit      gives that user that password, if the engine stores it
 #   unload     writes the whole server, except for kept data, to files in the working directory
 #   load       fills a new server from those files
+#
+# An engine with a schema also defines these, for an upgrade:
+#
+#   print_schema  prints the schema of the whole server
+#   load_schema   loads that from the file all into a new server
+#   is_ready      succeeds once a new server has started
+#   print_all     if the new version is to make the dump: prints what unload would write to the file all
+#
+# Both print the server behind $LATTICE_SOURCE_PORT, if that is set.
 set -eu
 
 die() {
@@ -208,13 +217,33 @@ prune() {
 	done
 }
 
-# export_to and load_from are the two halves of an upgrade. The machine may lose power between them.
+# start_args prints the arguments that a new server needs to load this one's data, one on each line. Engines redefine it.
+start_args() { :; }
+
+# try_schema loads the input into a server that is thrown away afterwards. The files $1.log and $1.ended tell about its process.
+try_schema() {
+	work=$(mktemp -d -p "$(scratch)")
+	export work
+	cd "$work"
+	cat >all
+	until is_ready; do
+		[ ! -e "$1.ended" ] || die "The server doesn't start with these settings: $(grep -aE 'FATAL|ERROR' "$1.log" || tail -n 3 "$1.log")"
+		sleep 0.2
+	done
+	connect # the passwords weren't set before
+	load_schema
+}
+
+receive_all() { exec cat <&3 >all; }
+
+# export_to and load_from are the two halves of an upgrade. The machine may lose power between them. $2 is unload or receive_all.
 export_to() {
 	begin_import
 	mkdir "$1/export"
 	cd "$1/export"
 	data=$PWD
-	within_room unload
+	exec 3<&0
+	within_room "$2"
 	md5sum ./* >../checksums
 	sync -f .
 }

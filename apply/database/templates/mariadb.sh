@@ -39,12 +39,16 @@ dump() {
 	note_others "$(others)"
 	sql -e "SELECT concat('warning: mariadb-dump rounds FLOAT columns to 6 digits: ', group_concat(table_name, '.', column_name LIMIT 5))
 		FROM information_schema.columns WHERE table_schema = '$database' AND data_type = 'float' HAVING count(*)" >&2
+	collation=$(collation_of)
+	echo "-- Collation: $collation"
 	# shellcheck disable=SC2046
 	dump_with $(history_option) "$database"
 }
 
+need_root() { [ "$user" = root ] || die "This needs the password of MariaDB's root user, which isn't in MARIADB_ROOT_PASSWORD."; }
+
 discard() {
-	[ "$user" = root ] || die "This needs the password of MariaDB's root user, which isn't in MARIADB_ROOT_PASSWORD."
+	need_root
 	sql -e 'KILL USER lattice_import; DROP USER IF EXISTS lattice_import@localhost; DROP DATABASE IF EXISTS lattice_import'
 }
 
@@ -52,18 +56,20 @@ discard() {
 restore() {
 	need_database
 	! is_cut_off '^-- (MariaDB|MySQL) dump' '^-- Dump completed' || die "The dump is cut off: its last line is missing."
-	[ "$(grep -a '^USE `' "$work/input" | sort -u | wc -l)" -le 1 ] || die "The dump has several databases. Dump and import one at a time."
+	[ "$(grep -aE "^$use" "$work/input" | sort -u | wc -l)" -le 1 ] || die "The dump has several databases. Dump and import one at a time."
 
 	sql -e 'DO 1' "$database" 2>/dev/null || note_new
 	sql -e "CREATE DATABASE IF NOT EXISTS \`$database\`"
-	create_twin lattice_import
+	describe_differences >"$work/notes"
+	replace_collations
+	create_twin lattice_import "$(wanted_collation)"
 	password=$(cat /proc/sys/kernel/random/uuid)
 	sql <<-EOF
 		CREATE USER lattice_import@localhost IDENTIFIED BY '$password';
 		GRANT ALL ON \`lattice\\_import\`.* TO lattice_import@localhost;
 	EOF
-	within_room env LC_ALL=C sed -i -E -e '/^(USE `|CREATE DATABASE |\/\*!40000 DROP DATABASE |LOCK TABLES `[^`]*` WRITE;$)/d' \
-		-e "$any_database" -e "$any_sequence" -e '/^(\/\*!|CREATE )/s/DEFINER=`[^`]*`@`[^`]*`/DEFINER=CURRENT_USER/' "$work/input"
+	within_room env LC_ALL=C sed -i -E -f "$work/collations" -e "$for_the_server" -e "$generated_not_null" \
+		-e "$any_database" -e "$any_sequence" -e "$any_definer" "$work/input"
 	within_room run_dump
 	[ -n "$(renames lattice_import x)" ] || grep -aq '^-- Dump completed' "$work/input" || die "The dump has no tables."
 
@@ -75,6 +81,83 @@ restore() {
 	sql lattice_import <"$work/new.sql" >/dev/null # a rehearsal, since this must not fail later
 	drop_code lattice_import
 	switch_to lattice_import
+	cat "$work/notes" >&2
+}
+
+use='USE (`.*`|[^ ]*);'
+
+# This empties the lines that are for a whole server, for its replicas, or for a newer client. Errors keep their line numbers.
+for_the_server='/^SET @@GLOBAL.GTID_PURGED=/{
+	:more
+	/;/!{
+		s/.*//
+		n
+		b more
+	}
+	s/.*//
+}
+s/^('$use'|CREATE DATABASE |\/\*!40000 DROP DATABASE |LOCK TABLES [^ ]* WRITE;|\/\*M?!999999).*//
+s/^(SET @@SESSION.SQL_LOG_BIN|SET GLOBAL gtid_slave_pos|CHANGE (MASTER|REPLICATION SOURCE) TO |(START|STOP) (SLAVE|REPLICA);).*//'
+
+any_definer='/^(\/\*!|CREATE )/s/DEFINER=(`[^`]*`|[^ @]*)@(`[^`]*`|[^ *]*)/DEFINER=CURRENT_USER/'
+generated_not_null='/^  .* GENERATED ALWAYS /s/(\) (STORED|VIRTUAL)) NOT NULL/\1/'
+
+# definitions prints the lines of the dump that aren't rows.
+definitions() { LC_ALL=C grep -avE '^(INSERT|REPLACE|\()' "$work/input" || true; }
+
+# describe_differences prints what MariaDB will leave out, or read differently from the server that has made the dump.
+describe_differences() {
+	! definitions | grep -aqE '^(SET @@GLOBAL.GTID_PURGED|SET GLOBAL gtid_slave_pos|CHANGE (MASTER|REPLICATION SOURCE) TO )' ||
+		echo "note: the dump's position for replication was left out."
+
+	is_new_mysql || return 0
+	columns_with '^  (`[^`]*`|[^ ]*) (point|linestring|polygon|multi[a-z]*|geom[a-z]*)[ ,]' \
+		"in geographic systems such as SRID 4326, MySQL has the latitude first, but MariaDB the longitude, so ST_X and ST_Y are exchanged"
+	columns_with '^  (`[^`]*`|[^ ]*) json([ ,]|$)' "MariaDB stores JSON as text, so drivers may return strings, and it lacks the operators -> and ->>"
+	columns_with '!80023 INVISIBLE' "invisible columns have become visible"
+	columns_with '[)] (STORED|VIRTUAL) NOT NULL' "generated columns have lost their NOT NULL"
+	columns_with '!80016 NOT ENFORCED' "MariaDB enforces all checks"
+}
+
+# Only MySQL 8 and later write these.
+is_new_mysql() { definitions | grep -aqE '^/\*!50503 SET |^-- Server version.(8|9)\.|/\*!800[0-9][0-9] '; }
+
+# columns_with prints the warning $2 with the first columns or constraints that match $1, if there are any.
+columns_with() {
+	found=$(definitions | LC_ALL=C sed -nE -e '/^CREATE TABLE /{s/^CREATE TABLE (IF NOT EXISTS )?(.*) \(.*/\2/;h;d;}' \
+		-e "/$1/!d" -e 's/^  (CONSTRAINT )?(`[^`]*`|[^ ]*).*/\2/; G; s/(.*)\n(.*)/\2.\1/; s/`//g; p' | head -n 5 | tr '\n' ' ')
+	[ -z "$found" ] || echo "warning: $2: ${found% }"
+}
+
+has_collation() { sql -e "DO convert('' USING ${1%%_*}) COLLATE $1" 2>/dev/null; }
+
+# replace_collations writes a script for sed that replaces the collations of MySQL 8 that this server lacks with the closest ones.
+replace_collations() {
+	: >"$work/collations"
+	for name in $(definitions | LC_ALL=C grep -aoE 'utf8mb4_([a-z_]+_)?0900_[a-z_]+' | sort -u); do
+		! has_collation "$name" || continue
+		case $name in
+		*_bin) closest=utf8mb4_nopad_bin ;;
+		*_as_cs*) closest=utf8mb4_uca1400_nopad_as_cs ;;
+		*_as_ci) closest=utf8mb4_uca1400_nopad_as_ci ;;
+		*) closest=utf8mb4_uca1400_nopad_ai_ci ;;
+		esac
+		has_collation $closest || die "This server lacks the collation $name. Version 11.8 has it: 'ltc service upgrade $LATTICE_APP 11.8'."
+		printf '%s\n' "/^(INSERT|REPLACE|\\()/!s/$name([^a-z_]|\$)/$closest\\1/g" >>"$work/collations"
+		echo "warning: this server lacks the collation $name, so it has become $closest." >>"$work/notes"
+	done
+}
+
+collation_of() { sql -e 'SELECT @@collation_database' "$database"; }
+
+# wanted_collation prints the options for the collation of the dump's database. Unless the dump says that, it's the one of most tables.
+# With another one, new tables couldn't refer to the text columns of imported tables.
+wanted_collation() {
+	definitions | LC_ALL=C sed -E -f "$work/collations" | LC_ALL=C sed -nE -e 's/^-- Collation: ([a-z0-9_]+)$/stated COLLATE \1/p' \
+		-e 's/^CREATE DATABASE .* DEFAULT (CHARACTER SET [a-z0-9]+( COLLATE [a-z0-9_]+)?).*/stated \1/p' \
+		-e 's/^\) ENGINE=.* DEFAULT (CHARSET=[a-z0-9]+( COLLATE=[a-z0-9_]+)?).*/table \1/p' >"$work/found"
+	sed -n 's/^stated //p' "$work/found" | head -n 1 | grep . ||
+		sort "$work/found" | uniq -c | sort -n | tail -n 1 | sed 's/.*table //'
 }
 
 run_dump() {
@@ -92,9 +175,10 @@ revert() {
 any_database='s/^ALTER DATABASE `[^`]*`/ALTER DATABASE/'
 any_sequence='/^  `/s/(nextval|lastval)\(`[^`]*`\./\1(/g'
 
+# create_twin creates the database $1 with the options $2, or else with the collation of the user's.
 create_twin() {
-	collation=$(sql -e 'SELECT @@collation_database' "$database")
-	sql -e "CREATE DATABASE $1 COLLATE $collation"
+	collation=$(collation_of)
+	sql -e "CREATE DATABASE $1 ${2:-COLLATE $collation}"
 }
 
 # quoted prints the SQL that quotes the identifier in a column.
@@ -152,6 +236,10 @@ switch() (
 	fi
 
 	unused=$2
+	before=$(collation_of)
+	after=$(sql -e 'SELECT @@collation_database' "$2")
+	sql -e "ALTER DATABASE \`$database\` COLLATE $after" || echo "warning: the database keeps the collation $before."
+	[ "$(collation_of)" = "$before" ] || echo "note: new tables now get the collation $after, like the others, instead of $before."
 	sql "$database" <"$work/new.sql" >/dev/null || echo "warning: some views, triggers or routines are missing."
 )
 
@@ -178,8 +266,20 @@ admit() {
 
 forget() { sql -e "DROP DATABASE $1"; }
 
+print_schema() {
+	need_root
+	names=$(sql -e "SELECT schema_name $own_databases AND schema_name NOT RLIKE '$kept_pattern'")
+	mariadb-dump -u root --system=users --insert-ignore | grep -a '^CREATE USER'
+	printf '%s\n' "$names" | tr '\n' '\0' |
+		xargs -0 mariadb-dump -u root --single-transaction --routines --events --no-data --add-drop-database --databases
+}
+
+is_ready() { mariadb-admin -h 127.0.0.1 ping >/dev/null 2>&1; }
+
+load_schema() { sql --binary-mode <all >/dev/null; }
+
 unload() {
-	[ "$user" = root ] || die "This needs the password of MariaDB's root user, which isn't in MARIADB_ROOT_PASSWORD."
+	need_root
 	sql -e "SET GLOBAL event_scheduler = OFF; SELECT schema_name $own_databases AND schema_name NOT RLIKE '$kept_pattern'" >arguments
 	sql -e "SELECT concat('--ignore-table-data=', table_schema, '.', table_name) $with_floats" >>arguments
 	set --

@@ -17,6 +17,7 @@ x-template:
   commands: mariadb.sh
   extension: .sql
   local_only: [--bind-address=127.0.0.1]
+  has_schema: true
   repositories: [mariadb]
   major_in_env: ^MARIADB_VERSION=(?:\d+:)?(\d+\.\d+)
   major_in_tag: ^(\d+\.\d+)

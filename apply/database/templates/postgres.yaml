@@ -16,7 +16,10 @@ x-template:
   program: postgres
   commands: postgres.sh
   extension: .sql
-  local_only: [-c, listen_addresses=127.0.0.1]
+  # Background workers, such as pg_cron's, are clients too.
+  local_only: [-c, listen_addresses=127.0.0.1, -c, max_worker_processes=0]
+  has_schema: true
+  dumps_older_versions: true
   certificate_variable: SERVER_CERTIFICATE
   # A fork has no standbys, archive or publishers. Its commits would wait for them, and its WAL would pile up.
   in_forks:

@@ -1,0 +1,105 @@
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"lattice/test/tier"
+)
+
+// TestDatabaseDumps imports dumps as other tools and providers write them.
+func TestDatabaseDumps(t *testing.T) {
+	tier.Long(t, "data")
+	t.Parallel()
+	l := newLab(t, "a")
+	a := l.host("a")
+	a.up()
+	a.registry()
+	a.ltc("registry", "add", "docker.io", "--mirror", "http://"+a.addr+":5000")
+
+	for _, e := range engines()[:2] {
+		t.Run(e.name, func(t *testing.T) {
+			l.t = t
+			u := databaseUser{a, e, t.TempDir()}
+			if err := os.CopyFS(u.folder, os.DirFS("testdata/dumps")); err != nil {
+				t.Fatal(err)
+			}
+			u.pushDatabase(e.server, e.image)
+			u.sh("ltc service create db %s", e.name)
+
+			if e.name == "mariadb" {
+				u.importFromMySQL()
+				return
+			}
+			u.importWithEachOption()
+			u.upgradeAfterTrial()
+			u.importFromProviders()
+		})
+		l.t = t
+	}
+}
+
+func (u databaseUser) importFromMySQL() {
+	has(u.t, u.sh("ltc service import db mysql.sql"), "position for replication", "ST_X and ST_Y are exchanged: places.at", "NOT NULL")
+	has(u.t, u.send("db", "CREATE TABLE visits (place char(36) REFERENCES places (id)); SELECT id FROM places"), "utf8mb4_0900_ai_ci")
+
+	u.send("db", "ALTER DATABASE app COLLATE utf8mb4_bin")
+	u.sh("ltc service dump db own.sql; ltc service import db mysql.sql; ltc service import db own.sql")
+	has(u.t, u.send("db", "SELECT @@collation_database"), "utf8mb4_bin")
+}
+
+const inspectHardSchema = `SELECT * FROM people; TABLE names; SELECT pinned(), atomic(1), lo_get(4242);
+	SELECT proname, proconfig FROM pg_proc WHERE oid >= 16384 ORDER BY 1; SELECT policyname, roles FROM pg_policies;`
+
+func (u databaseUser) importWithEachOption() {
+	u.sh("ltc service shell db -- -v ON_ERROR_STOP=1 <postgres.sql")
+	u.engine.inspect = inspectHardSchema
+	check := u.staysExact()
+
+	u.sh("ltc service dump db own.sql; ltc service import db own.sql; ltc service prune db --yes")
+	check()
+	for _, options := range []string{"-Fc", "-Ft", "--clean --create", "--quote-all-identifiers -v", "--use-set-session-authorization"} {
+		u.sh("ltc exec db -- pg_dump -U app %s >dump; ltc service import db dump", options)
+		check()
+	}
+
+	u.sh("ltc exec db -- sh -c 'pg_dump -U app -Fd -f /tmp/files && tar -C /tmp -c files' | tar -x; ltc service import db files")
+	check()
+	u.sh("ltc service prune db --yes; ltc exec db -- pg_dumpall -U app --clean >dump")
+	has(u.t, u.sh("ltc service import db dump"), "left out the definitions of roles")
+	check()
+}
+
+func (u databaseUser) upgradeAfterTrial() {
+	next := u.engine.server
+	if dir := os.Getenv("LATTICE_TEST_DATABASES"); dir != "" {
+		next = filepath.Join(dir, "bin/postgres")
+	}
+	u.pushDatabase(next, u.engine.image+".99")
+	u.engine.inspect = inspectHardSchema + "SHOW max_locks_per_transaction;"
+
+	u.send("db", "ALTER SYSTEM SET max_locks_per_transaction = 99; CREATE UNLOGGED TABLE visits (day int) PARTITION BY LIST (day);")
+	u.sh("ltc restart db; until ltc service shell db -- -c ''; do sleep 1; done")
+	check := u.staysExact()
+
+	// No image has this extension, and the server must not restart to find that out.
+	const started = "SELECT pg_postmaster_start_time()"
+	before := u.send("db", "UPDATE pg_extension SET extname = 'rare' WHERE extname = 'unaccent';"+started)
+	u.isRefused("ltc service upgrade db 18.99", "the data needs: rare.")
+	if after := u.send("db", "UPDATE pg_extension SET extname = 'unaccent' WHERE extname = 'rare';"+started); after != before {
+		u.t.Error("the failed trial has restarted the server")
+	}
+
+	u.sh("ltc service upgrade db 18.99")
+	check()
+}
+
+func (u databaseUser) importFromProviders() {
+	has(u.t, u.sh("ltc service import db provider.sql"), "supabase_vault, aws_s3", "the rows of vault.secrets", "refused them (3)")
+	has(u.t, u.send("db", "SELECT unaccent('Zoë'), id FROM orders; DROP TABLE orders; SELECT 'dropped'"), "Zoe|7", "dropped")
+
+	u.sh(`seq 3000 | sed 's/.*/CREATE TABLE t& (id bigserial PRIMARY KEY, name text); ALTER TABLE t& OWNER TO gone;/' >many`)
+	u.sh("ltc service import db many")
+	has(u.t, u.send("db", "SELECT count(*) FROM pg_tables WHERE schemaname = 'public' AND tableowner = 'app'"), "3000")
+}
