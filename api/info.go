@@ -13,6 +13,7 @@ type Info struct {
 	SSH       *SSH   `json:"ssh,omitempty"`
 
 	APIURL          string   `json:"api_url,omitempty"`          // https://IP:PORT, at which other machines reach the API
+	AppsURL         string   `json:"apps_url,omitempty"`         // HTTPSURL if the default hosts of apps have a certificate, else RouterURL
 	DashboardURL    string   `json:"dashboard_url,omitempty"`    // has a certificate from ACME or a file; empty: there is none
 	RouterAddresses []string `json:"router_addresses,omitempty"` // the IP addresses that the host names of apps should resolve to
 
@@ -37,6 +38,6 @@ type SSH struct {
 	Fingerprint string `json:"fingerprint"` // of the host key: SHA256:…
 }
 
-// Settings are options of the whole cluster, by the names of their flags: domain, dashboard-host, api-allow, acme-url, acme-email,
-// acme-ca, acme-dns, acme-dns-credentials and acme-dns-resolver. In a change, an empty value restores the default.
+// Settings are options of the whole cluster, by the names of their flags: domain, dashboard-host, api-allow, proxies, acme-url,
+// acme-email, acme-ca, acme-dns, acme-dns-credentials and acme-dns-resolver. In a change, an empty value restores the default.
 type Settings map[string]string

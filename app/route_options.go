@@ -66,6 +66,8 @@ type RouteOptions struct {
 	RequestHeaders  *HeaderRules `json:"request_headers,omitempty"`
 	ResponseHeaders *HeaderRules `json:"response_headers,omitempty"`
 
+	Redirect bool `json:"redirect,omitempty"` // redirect requests to the host of the app's primary URL, with their paths
+
 	RedirectHTTPS bool     `json:"redirect_https,omitempty"`               // redirect HTTP requests to https
 	BasicAuth     []string `json:"basic_auth,omitempty" secret:"password"` // "USER:HASH" as printed by `htpasswd -nB USER`
 	AllowedIPs    []string `json:"allow,omitempty"`                        // client addresses and networks (CIDR) that may connect; empty: all
@@ -192,6 +194,9 @@ func (o *RouteOptions) KeyValues() []string {
 	all.addNumber("client-rate-burst", o.ClientRateBurst)
 	all.addHeaderRules("request-header", o.RequestHeaders, func(string) string { return RedactedValue })
 	all.addHeaderRules("response-header", o.ResponseHeaders, func(value string) string { return value })
+	if o.Redirect {
+		all.addText("redirect", "true")
+	}
 	if o.RedirectHTTPS {
 		all.addText("redirect-https", "true")
 	}

@@ -53,7 +53,8 @@ func (o *RouteOptions) setters() map[string]func(string) error {
 		"add-response-header":    setHeaderField(&o.ResponseHeaders, func(h *HeaderRules) *map[string]string { return &h.Add }),
 		"remove-response-header": setRemovedHeaders(&o.ResponseHeaders),
 
-		"redirect-https": o.setRedirectHTTPS,
+		"redirect":       setFlag(&o.Redirect),
+		"redirect-https": setFlag(&o.RedirectHTTPS),
 		"basic-auth":     setList(&o.BasicAuth),
 		"allow":          setList(&o.AllowedIPs),
 
@@ -170,11 +171,13 @@ func (o *RouteOptions) setErrorPage(value string) error {
 	return nil
 }
 
-func (o *RouteOptions) setRedirectHTTPS(value string) error {
-	on, err := strconv.ParseBool(value)
-	if value != "" && err != nil {
-		return Invalid("%s must be true or false", quote(value))
+func setFlag(to *bool) func(string) error {
+	return func(value string) error {
+		on, err := strconv.ParseBool(value)
+		if value != "" && err != nil {
+			return Invalid("%s must be true or false", quote(value))
+		}
+		*to = on
+		return nil
 	}
-	o.RedirectHTTPS = on
-	return nil
 }

@@ -28,6 +28,16 @@ type ProjectVariables struct {
 	Provided map[string]string `json:"provided,omitempty"`
 
 	Bound BoundVariables `json:"bound,omitempty"` // the project's bindings, whose variables are among the provided ones
+
+	Addresses Addresses `json:"addresses,omitzero"` // comes with Provided
+}
+
+// Addresses has what a deploy needs, besides its files, to work out the URLs that a project's apps are going to have.
+type Addresses struct {
+	Routers Routers `json:"routers"`
+
+	// ByHand has the routes that users have added or changed since the last deploy, by app. Their only options are the redirects.
+	ByHand map[string][]Route `json:"by_hand,omitempty"`
 }
 
 // A Variable is a value of a project, which a user has set or a local deploy has used.
@@ -141,6 +151,7 @@ func (p ProjectVariables) Clone() ProjectVariables {
 	next := ProjectVariables{Values: map[string]Variable{}, Remembered: map[string]Remembered{}}
 	next.Provided = maps.Clone(p.Provided)
 	next.Bound = p.Bound
+	next.Addresses = p.Addresses // never modified
 	next.Removed = map[string]Variable{}
 	maps.Copy(next.Removed, p.Removed)
 	maps.Copy(next.Values, p.Values)

@@ -85,7 +85,7 @@ var nodeOptions = []group{
 	{title: "Scheduling", names: "placement rebalance overcommit max-starts max-starts-per-cell"},
 	{
 		title: "Router",
-		names: "router floating-address tcp-ports trusted-proxies proxy-protocol max-connections max-client-connections " +
+		names: "router floating-address tcp-ports proxies trusted-proxies proxy-protocol max-connections max-client-connections " +
 			"access-log access-log-format error-pages metrics",
 	},
 	{

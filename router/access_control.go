@@ -8,11 +8,14 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"lattice/app"
 )
 
-// CheckAccess applies the access rules except basic auth: allowed networks, the redirect to HTTPS and rate limits. It
+// CheckAccess applies the access rules except basic auth: allowed networks, redirects and rate limits. It
 // returns nil if the request is allowed. CheckAccess also reads the request's keys for the load balancer.
 func (req *Request) CheckAccess(info RequestInfo) *ErrorResponse {
+	req.Router.noticeLikelyProxy(info)
 	for _, route := range req.guards {
 		if errResp := req.checkRules(route, info); errResp != nil {
 			return errResp
@@ -24,7 +27,10 @@ func (req *Request) CheckAccess(info RequestInfo) *ErrorResponse {
 	}
 
 	req.readBalancerKeys(info)
-	return req.checkRules(req.route, info)
+	if errResp := req.checkRules(req.route, info); errResp != nil || req.route.redirectHost == "" {
+		return errResp
+	}
+	return req.hostRedirect(info)
 }
 
 // checkRules applies the access rules of one route, which has a Policy.
@@ -37,6 +43,9 @@ func (req *Request) checkRules(route *Route, info RequestInfo) *ErrorResponse {
 		return &ErrorResponse{Status: http.StatusForbidden, Cause: "ip_not_allowed", Message: "access from this address is not allowed"}
 	}
 	if p.redirectHTTPS && !info.IsHTTPS() {
+		if req.Router.isUntrustedProxy(info) { // the visitor would come back with the same request
+			return req.Router.refuseProxy(info.Peer())
+		}
 		return req.Router.httpsRedirect(req.target.Host, info.RequestURI())
 	}
 
@@ -86,15 +95,36 @@ func (r *Router) httpsRedirect(host, target string) *ErrorResponse {
 	if r.Ports.HTTPS != 0 && r.Ports.HTTPS != 443 {
 		host += ":" + strconv.Itoa(r.Ports.HTTPS)
 	}
+	return redirect("https://"+host, target, "https_only", "this app requires HTTPS")
+}
+
+// hostRedirect returns a redirect to the same path at the app's primary host. Visitors keep their scheme and port, which may be a
+// proxy's, unless they come directly and can change to HTTPS.
+func (req *Request) hostRedirect(info RequestInfo) *ErrorResponse {
+	r, host := req.Router, req.route.redirectHost
+	scheme := "http://"
+	if info.IsHTTPS() || r.isUntrustedProxy(info) {
+		scheme = "https://"
+	}
+
+	origin := scheme + host
+	if _, port, err := net.SplitHostPort(req.target.Host); err == nil {
+		origin += ":" + port
+	}
+	if scheme == "http://" && r.HasCertificate != nil && r.HasCertificate(host) && !r.IsTrustedProxy(info.Peer()) {
+		origin = app.Routers{HTTPSPort: r.Ports.HTTPS}.Origin(host, true)
+	}
+	return redirect(origin, info.RequestURI(), "other_host", "this app is at "+origin)
+}
+
+func redirect(origin, target, cause, message string) *ErrorResponse {
 	if !strings.HasPrefix(target, "/") {
 		target = "/"
 	}
-
-	url := "https://" + host + target
 	return &ErrorResponse{
 		Status:  http.StatusPermanentRedirect,
-		Cause:   "https_only",
-		Message: "this app requires HTTPS",
-		headers: [][2]string{{"Location", url}},
+		Cause:   cause,
+		Message: message,
+		headers: [][2]string{{"Location", origin + target}},
 	}
 }

@@ -11,6 +11,12 @@ import (
 // SetContainerSources sets how the router recognizes containers. The change applies to new connections.
 func (r *Router) SetContainerSources(s app.ContainerSources) { r.sources.Store(&s) }
 
+// SetProxies sets the proxies that the whole cluster trusts, in addition to Options.TrustedProxies. They send no PROXY header.
+func (r *Router) SetProxies(p app.Proxies) { r.proxies.Store(&p) }
+
+// Proxies returns the last value of SetProxies.
+func (r *Router) Proxies() app.Proxies { return *r.proxies.Load() }
+
 // Peer returns the address at the other end of a client's connection. For a container on any cell, the result is always
 // in the private network, so that a container is never mistaken for its machine.
 func (r *Router) Peer(conn *net.TCPConn) net.Addr {
@@ -30,7 +36,11 @@ func (r *Router) IsContainer(a netip.Addr) bool { return r.sources.Load().Range.
 // only accepted from trusted proxies. A network such as 10.0.0.0/8 that happens to include the private network doesn't
 // make the containers of all projects trusted.
 func (r *Router) IsTrustedProxy(a netip.Addr) bool {
-	for _, n := range r.TrustedProxies {
+	return r.isProxyIn(r.TrustedProxies, a) || r.isProxyIn(r.proxies.Load().Networks(), a)
+}
+
+func (r *Router) isProxyIn(networks []netip.Prefix, a netip.Addr) bool {
+	for _, n := range networks {
 		if !n.Contains(a) {
 			continue
 		}
@@ -55,7 +65,7 @@ func (r *Router) ExpectsProxyHeader(peer netip.Addr) bool {
 	if r.ProxyProtocol && len(r.TrustedProxies) == 0 {
 		return !r.sources.Load().Range.Contains(peer)
 	}
-	return r.ProxyProtocol && r.IsTrustedProxy(peer)
+	return r.ProxyProtocol && r.isProxyIn(r.TrustedProxies, peer)
 }
 
 // ClientBehindProxies returns the address of the client: the last address in the X-Forwarded-For headers that is not a

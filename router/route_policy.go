@@ -120,6 +120,7 @@ func (p *Policy) reuseIfSame(old *Policy) *Policy {
 // RequestInfo gives policies access to a request, and is implemented by each HTTP path.
 type RequestInfo interface {
 	HeaderValues(name string) []string
+	Peer() netip.Addr     // the other end of the connection
 	ClientIP() netip.Addr // behind trusted proxies
 	IsHTTPS() bool        // between the client and the first trusted proxy
 	RequestURI() string   // path and query, unmodified

@@ -73,7 +73,7 @@ func TestAccessControl(t *testing.T) {
 			{"allow=10.0.0.0/8", "", "", 403, "ip_not_allowed", ""},
 			{"allow=10.0.0.0/8,127.0.0.1", "", "", 200, "", ""},
 			{"redirect-https=true", "", "", 308, "https_only", "https://web.lab/a?b"},
-			{"redirect-https=true", "X-Forwarded-Proto", "https", 308, "https_only", "https://web.lab/a?b"}, // by nobody trusted
+			{"redirect-https=true", "X-Forwarded-Proto", "https", 403, "untrusted_proxy", ""},
 			{"basic-auth=anna:" + string(hash), "", "", 401, "unauthorized", `Basic realm="web.lab"`},
 			{"basic-auth=anna:" + string(hash), "Authorization", "Basic YW5uYTp3cm9uZw==", 401, "unauthorized", ""},
 			{"basic-auth=anna:" + string(hash), "Authorization", "Basic Ym9iOnNlY3JldA==", 401, "unauthorized", ""}, // bob:secret

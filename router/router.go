@@ -50,6 +50,8 @@ type Options struct {
 	// Ports are where clients reach the router. Redirects point to the HTTPS port; 0 is 443.
 	Ports Ports
 
+	HasCertificate func(host string) bool // see app.Routers; nil: no host has one
+
 	Passthrough Passthrough // nil: the router serves all connections to Ports
 
 	// ErrorPages are shown to browsers for errors of the router. nil: plain text.
@@ -81,8 +83,10 @@ type Router struct {
 
 	table     atomic.Pointer[Table]
 	sources   atomic.Pointer[app.ContainerSources]
-	dashboard atomic.Pointer[url.URL] // may be nil
-	changed   notify.Broadcast        // of the table
+	dashboard atomic.Pointer[url.URL]     // may be nil
+	proxies   atomic.Pointer[app.Proxies] // of the whole cluster
+	untrusted untrustedProxies
+	changed   notify.Broadcast // of the table
 	counters  counters
 	held      heldRequests
 	hashing   hashingSlots
@@ -103,6 +107,7 @@ func New(o Options) *Router {
 	r.Conns = connlimit.New(o.ConnLimits)
 	r.table.Store(newTable())
 	r.SetContainerSources(app.ContainerSources{})
+	r.SetProxies(app.Proxies{})
 	return r
 }
 

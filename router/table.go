@@ -53,6 +53,8 @@ type Route struct {
 	nextTurn   *atomic.Uint64 // for round robin; shared with later versions of the route
 	upstreams  atomic.Pointer[[]*Upstream]
 	budget     *projectBudget // set when the table is put into service
+
+	redirectHost string // the host to which requests are redirected; empty: none
 }
 
 // newTable returns an empty table.

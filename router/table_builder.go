@@ -145,6 +145,7 @@ func (b *TableBuilder) updateRoutes(name string, before, after []appRoute, hasNe
 	for i := range after {
 		old := findAppRoute(before, after[i].host, after[i].path)
 		if hasNewLogin || old == nil || old.awaited != after[i].awaited || old.reserved != after[i].reserved ||
+			old.redirectHost != after[i].redirectHost ||
 			!reflect.DeepEqual(old.options, after[i].options) || !slices.Equal(old.sleepPaths, after[i].sleepPaths) ||
 			!slices.EqualFunc(old.backends, after[i].backends, func(a, b *app.Backend) bool { return *a == *b }) {
 			b.rebuildRoute(after[i].host, after[i].path, name)

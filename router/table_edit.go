@@ -1,6 +1,7 @@
 package router
 
 import (
+	"cmp"
 	"hash/maphash"
 	"maps"
 	"slices"
@@ -129,6 +130,8 @@ type appRoute struct {
 	awaited    bool      // Status.Awaited
 	reserved   bool      // the route serves nothing; see reserveHosts
 	sleepPaths []string
+
+	redirectHost string // see hostRule
 }
 
 // addApp adds an app to the route. See mergeOptions for which options apply.
@@ -136,6 +139,7 @@ func (r *Route) addApp(name string, ar *appRoute, login *forkLogin) {
 	r.Apps = append(r.Apps, name)
 	r.Backends = append(r.Backends, ar.backends...)
 	r.sleepPaths = append(r.sleepPaths, ar.sleepPaths...)
+	r.redirectHost = cmp.Or(r.redirectHost, ar.redirectHost)
 	r.awaited = r.awaited || ar.awaited
 	if r.Policy == nil {
 		r.Policy = newPolicy(ar.options, login)

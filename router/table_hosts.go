@@ -1,45 +1,11 @@
 package router
 
 import (
-	"net/url"
 	"strings"
 	"time"
 
 	"lattice/app"
 )
-
-// AppURLs returns a URL for each route of an app, with the primary URL first. The URLs have the scheme and port of
-// routerURL (http://DOMAIN[:PORT]). The second default route of the primary port is left out, because that route points
-// to the same place. The result is never nil.
-func AppURLs(status app.Status, domain, routerURL string) []string {
-	scheme, port := "http", ""
-	if u, err := url.Parse(routerURL); err == nil && u.Host != "" {
-		scheme, port = u.Scheme, u.Port()
-	}
-	if port != "" {
-		port = ":" + port
-	}
-
-	second := "" // host of the primary port's second route
-	if defaults := status.DefaultRoutes(); len(defaults) > 1 {
-		second = qualifyHost(defaults[1].Host, domain)
-	}
-
-	urls := []string{}
-	seen := make(map[string]bool)
-	for _, r := range hostRules(&status, domain) {
-		if len(urls) > 0 && r.host == second {
-			continue
-		}
-		u := scheme + "://" + r.host + port + r.path
-		if !seen[u] {
-			seen[u] = true
-			urls = append(urls, u)
-		}
-	}
-
-	return urls
-}
 
 // A hostRule is an app.Route with the domain and defaults filled in.
 type hostRule struct {
@@ -47,8 +13,9 @@ type hostRule struct {
 	path string // without a trailing slash
 	port int    // container port; 0: the primary one
 
-	options *app.RouteOptions
-	since   time.Time // of a route at a port of the router: when the app first asked for it
+	options      *app.RouteOptions
+	redirectHost string    // see app.App.RedirectHost
+	since        time.Time // of a route at a port of the router: when the app first asked for it
 }
 
 // hostRules returns the routes of an app, or the default routes if the app doesn't define any. There may be duplicates.
@@ -61,6 +28,7 @@ func hostRules(s *app.Status, domain string) []hostRule {
 	rules := make([]hostRule, 0, len(routes))
 	for _, r := range routes {
 		rule := hostRule{host: qualifyHost(r.Host, domain), path: strings.TrimRight(r.Path, "/"), port: r.Port, options: r.Options}
+		rule.redirectHost = s.App.RedirectHost(r, domain)
 		if rule.host != "" {
 			rules = append(rules, rule)
 		}

@@ -37,7 +37,16 @@ func appRoutes(s *app.Status, domain string, ports Ports, local func(cell string
 
 		at := slices.IndexFunc(routes, func(ar appRoute) bool { return ar.host == rule.host && ar.path == rule.path })
 		if at < 0 {
-			routes = append(routes, appRoute{rule.host, rule.path, rule.options, backends, rule.since, s.Awaited, false, sleepPaths})
+			routes = append(routes, appRoute{
+				host:         rule.host,
+				path:         rule.path,
+				options:      rule.options,
+				redirectHost: rule.redirectHost,
+				backends:     backends,
+				since:        rule.since,
+				awaited:      s.Awaited,
+				sleepPaths:   sleepPaths,
+			})
 			continue
 		}
 		if !isPortHost(rule.host) { // there, a port that is open to all stays so

@@ -112,29 +112,6 @@ func TestBuildTable(t *testing.T) {
 	}
 }
 
-func TestAppURLs(t *testing.T) {
-	cases := []struct {
-		status    app.Status
-		routerURL string
-		want      string
-	}{
-		{webApp(nil, instanceOn(0, "b")), "http://lab:8080", "[http://web.lab:8080 http://web-9090.lab:8080]"},
-		{webApp([]app.Route{{Host: "web"}, {Host: "web-8080", Port: 8080}, {Host: "web-9090", Port: 9090}}, instanceOn(0, "b")), "http://lab",
-			"[http://web.lab http://web-9090.lab]"},
-		{webApp([]app.Route{{Host: "web-8080", Port: 8080}}, instanceOn(0, "b")), "http://lab", "[http://web-8080.lab]"},
-		{webApp([]app.Route{{Host: "w", Path: "/a"}, {Host: "x.org", Port: 9090}, {Host: "w", Path: "/a/", Port: 1}}), "https://lab",
-			"[https://w.lab/a https://x.org]"},
-		{app.Status{App: app.App{Name: "web"}}, "", "[http://web.lab]"},
-		{app.Status{App: app.App{Name: "web", Routing: app.Routing{NoRoutes: true}}}, "http://lab", "[]"},
-	}
-	for _, c := range cases {
-		got := router.AppURLs(c.status, "lab", c.routerURL)
-		if got == nil || fmt.Sprint(got) != c.want {
-			t.Errorf("URLs(%+v, %q) = %v, want %v", c.status.App, c.routerURL, got, c.want)
-		}
-	}
-}
-
 func TestPreferTunnels(t *testing.T) {
 	older := with(instanceOn(1, "b"), func(i *app.Instance) { i.IP = "172.30.0.2" }) // from before the cell had its subnet
 	s := webApp([]app.Route{{Host: "w"}}, instanceOn(0, "b"), older, instanceOn(2, "c"))

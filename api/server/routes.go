@@ -287,6 +287,7 @@ func (s *server) info(*gin.Context) (api.Info, error) {
 	info := s.cfg.Info
 	info.Protocol = app.CurrentProtocol
 	if s.cfg.Settings != nil {
+		info.AppsURL = s.cfg.Settings.AppsURL()
 		info.DashboardURL = s.cfg.Settings.DashboardURL()
 	}
 	if s.cfg.Backups != nil {

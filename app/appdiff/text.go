@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net/url"
 	"reflect"
 	"slices"
 	"strconv"
@@ -214,14 +215,30 @@ func liveRoutes(s app.Status) []string {
 	}
 
 	lines := slices.Clone(s.URLs)
-	if len(s.App.Routes) == len(s.URLs) {
-		for i, r := range s.App.Routes {
-			if r.Port != 0 {
-				lines[i] += fmt.Sprintf(" => %d", r.Port)
-			}
+	for i, text := range s.URLs {
+		r := routeAt(s.App.Routes, text)
+		if r.Port != 0 && len(s.App.Routes) == len(s.URLs) {
+			lines[i] += fmt.Sprintf(" => %d", r.Port)
 		}
 	}
 	return lines
+}
+
+// routeAt returns the route with a URL, or the zero value.
+func routeAt(routes []app.Route, text string) (found app.Route) {
+	u, err := url.Parse(text)
+	if err != nil {
+		return found
+	}
+
+	label, _, _ := strings.Cut(u.Hostname(), ".")
+	for _, r := range routes {
+		isMatch := r.Host == u.Hostname() || (r.Host == label && found.Host == "")
+		if isMatch && strings.TrimRight(r.Path, "/") == u.Path {
+			found = r
+		}
+	}
+	return found
 }
 
 // portAddressLines lists the addresses of a protocol's routes, each with its port, options and problem.

@@ -1,6 +1,7 @@
 package appform
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -60,5 +61,22 @@ func (s RouteSet) Change(a *app.App, add, remove []string) error {
 	}
 
 	a.NoRoutes = len(a.Routes) == 0
+	return nil
+}
+
+// SetRedirect sets whether a route of a redirects to its primary URL. It fails if there is no other host to redirect to.
+func (s RouteSet) SetRedirect(a *app.App, route app.Route, on bool) error {
+	for i, r := range a.Routes {
+		if !s.Same(r, route) {
+			continue
+		}
+
+		options := *cmp.Or(r.Options, &app.RouteOptions{})
+		options.Redirect = on
+		a.Routes[i].Options = &options
+		if on && a.RedirectHost(a.Routes[i], s.Domain) == "" {
+			return fmt.Errorf("%s has no other host for %s to redirect to: add that first", a.Name, r.Host)
+		}
+	}
 	return nil
 }

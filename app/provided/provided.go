@@ -6,8 +6,10 @@ import (
 	"cmp"
 	"maps"
 	"net/url"
+	"reflect"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"lattice/app"
@@ -41,39 +43,77 @@ func URLName(appName string) string {
 // URLNamesIn returns the names of the variables for URLs that a text mentions.
 func URLNamesIn(text string) []string { return urlName.FindAllString(text, -1) }
 
-// URL returns the URL of an app's first route without a wildcard, or else of its default host. It's empty if domainURL is.
-func URL(a app.App, domainURL string) string {
-	base, err := url.Parse(domainURL)
-	if err != nil || base.Host == "" {
+// DefaultURL returns the value of a variable such as LATTICE_URL_WEB for an app that doesn't exist yet.
+func DefaultURL(variable, project string, routers app.Routers) string {
+	short := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(variable, urlPrefix), "_", "-"))
+	return routers.PrimaryURL(&app.App{Name: app.JoinName(short, project)})
+}
+
+// NextURL returns the primary URL of an app once it has been deployed as a, which is from a file.
+func NextURL(a app.App, known app.Addresses) string {
+	if known.Routers.Domain == "" {
 		return ""
 	}
 
-	route := app.Route{Host: a.DefaultHost(0)}
-	if i := slices.IndexFunc(a.Routes, func(r app.Route) bool { return !strings.Contains(r.Host, "*") }); i >= 0 {
-		route = a.Routes[i]
+	a.Routes = slices.Clone(a.Routes)
+	for _, r := range known.ByHand[a.Name] {
+		if i := slices.IndexFunc(a.Routes, func(o app.Route) bool { return o.Host == r.Host && o.Path == r.Path }); i >= 0 {
+			a.Routes[i] = r
+		} else {
+			a.Routes = append(a.Routes, r)
+		}
 	}
-	if !strings.Contains(route.Host, ".") {
-		route.Host += "." + base.Hostname()
-	}
-	if base.Port() != "" {
-		route.Host += ":" + base.Port()
-	}
-	return base.Scheme + "://" + route.Host + strings.TrimRight(route.Path, "/")
+	return known.Routers.PrimaryURL(&a)
 }
 
-// DefaultURL returns the value of a variable such as LATTICE_URL_WEB for an app that doesn't exist yet.
-func DefaultURL(variable, project, domainURL string) string {
-	short := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(variable, urlPrefix), "_", "-"))
-	return URL(app.App{Name: app.JoinName(short, project)}, domainURL)
+// AddressesIn returns vars.Addresses. For a brain that sends none, they follow from the URL of its domain. Without that, the result
+// has no domain.
+func AddressesIn(vars app.ProjectVariables) app.Addresses {
+	base, err := url.Parse(vars.Provided[DomainURL])
+	if vars.Addresses.Routers.Domain != "" || err != nil {
+		return vars.Addresses
+	}
+
+	port, _ := strconv.Atoi(base.Port()) // it may have none
+	if base.Scheme == "https" {
+		certified := []string{"*." + base.Hostname()}
+		return app.Addresses{Routers: app.Routers{Domain: base.Hostname(), HTTPSPort: cmp.Or(port, 443), Certified: certified, ACME: true}}
+	}
+	return app.Addresses{Routers: app.Routers{Domain: base.Hostname(), HTTPPort: port}}
+}
+
+// routesByHand returns an element of app.Addresses.ByHand.
+func routesByHand(a app.App) (routes []app.Route) {
+	if a.Declared == nil {
+		return nil
+	}
+
+	for _, r := range a.Routes {
+		r = withOnlyRedirects(r)
+		if !slices.ContainsFunc(a.Declared.Routes, func(o app.Route) bool { return reflect.DeepEqual(withOnlyRedirects(o), r) }) {
+			routes = append(routes, r)
+		}
+	}
+	return routes
+}
+
+func withOnlyRedirects(r app.Route) app.Route {
+	o := cmp.Or(r.Options, &app.RouteOptions{})
+	r.Options = &app.RouteOptions{Redirect: o.Redirect, RedirectHTTPS: o.RedirectHTTPS}
+	return r
 }
 
 // Add returns a copy of the stored variables of p with Provided set, and with references such as ${LATTICE_URL_WEB} in their values
 // replaced. apps are the project's, and stored.Bound must be set.
-func Add(stored app.ProjectVariables, p app.Project, apps []app.App, domainURL string) app.ProjectVariables {
+func Add(stored app.ProjectVariables, p app.Project, apps []app.App, routers app.Routers) app.ProjectVariables {
 	vars := stored.Clone()
-	vars.Provided = map[string]string{DomainURL: domainURL, ForkOf: cmp.Or(p.Fork, &app.Fork{}).Parent}
+	vars.Provided = map[string]string{DomainURL: routers.DomainURL(), ForkOf: cmp.Or(p.Fork, &app.Fork{}).Parent}
+	vars.Addresses = app.Addresses{Routers: routers, ByHand: map[string][]app.Route{}}
 	for _, a := range apps {
-		vars.Provided[URLName(a.Name)] = URL(a, domainURL)
+		vars.Provided[URLName(a.Name)] = routers.PrimaryURL(&a)
+		if routes := routesByHand(a); routes != nil {
+			vars.Addresses.ByHand[a.Name] = routes
+		}
 	}
 	for _, services := range vars.Bound {
 		for variable := range services {
@@ -91,7 +131,7 @@ func Add(stored app.ProjectVariables, p app.Project, apps []app.App, domainURL s
 			if value, exists := vars.Provided[wanted]; exists {
 				return value
 			}
-			return DefaultURL(wanted, p.Name, domainURL)
+			return DefaultURL(wanted, p.Name, routers)
 		})
 		vars.Values[name] = v
 	}

@@ -20,6 +20,7 @@ type RouteUpdate struct {
 
 	Certificates *CertificateSettings `json:"certificates,omitempty"`  // only if Full; nil: unchanged
 	DashboardURL string               `json:"dashboard_url,omitempty"` // for redirects of its host; only if Full; empty: unchanged
+	Proxies      string               `json:"proxies,omitempty"`       // that all routers trust, separated by commas; only if Full
 
 	Peers []app.NetworkPeer `json:"peers,omitempty"` // all peers in the private network; empty if unchanged
 

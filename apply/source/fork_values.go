@@ -9,6 +9,7 @@ import (
 
 	"lattice/app"
 	"lattice/app/fork"
+	"lattice/app/provided"
 	"lattice/apply/compose"
 	"lattice/apply/manifest"
 )
@@ -32,7 +33,7 @@ func (f *Files) ValuesInFork(p app.Project, vars app.ProjectVariables) (ForkValu
 		}
 
 		without, err := v.load(nil)
-		stored.Provided = withURLs(vars.Provided, p.Name, without)
+		stored.Provided = withURLs(vars.Provided, provided.AddressesIn(vars), p.Name, without)
 		with, forkErr := v.load(stored.ForkValues())
 		if err := cmp.Or(err, forkErr); err != nil {
 			return values, fmt.Errorf("read the files with the variables for forks: %w", err)

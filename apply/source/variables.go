@@ -15,6 +15,7 @@ import (
 
 	"lattice/app"
 	"lattice/app/fork"
+	"lattice/app/provided"
 	"lattice/apply"
 	"lattice/apply/compose"
 	"lattice/apply/manifest"
@@ -22,13 +23,14 @@ import (
 
 // loadedVariables are the stored values that a Compose project was loaded with, and what it made of them.
 type loadedVariables struct {
-	project  string
-	place    string         // see app.Variable.From
-	before   app.Remembered // of the set
-	released bool           // the set has had a release, so before is complete
-	stored   compose.Stored
-	bound    app.BoundVariables
-	err      error // why the cluster couldn't be asked
+	project   string
+	place     string         // see app.Variable.From
+	before    app.Remembered // of the set
+	released  bool           // the set has had a release, so before is complete
+	stored    compose.Stored
+	addresses app.Addresses
+	bound     app.BoundVariables
+	err       error // why the cluster couldn't be asked
 
 	use  compose.VariableUse
 	load func(more map[string]string) (compose.Project, error) // loads the project again, with more variables
@@ -66,6 +68,7 @@ func (src *Source) storedFor(ctx context.Context, dir string, files []compose.Fi
 	v.stored = compose.Stored{Own: all.Values, Removed: all.Removed, OnBrain: src.IsOnBrain(), FromStoredSource: src.stored != nil}
 	v.stored.Provided = withDeclaredDatabases(all.Provided, files)
 	v.bound = all.Bound
+	v.addresses = provided.AddressesIn(all)
 	for _, value := range v.before.Values {
 		if value.Name == "PWD" && value.File == "" && src.Repository != "" {
 			value.Value = dir

@@ -15,15 +15,14 @@ import (
 // URLs so far, and guesses for new services.
 func (v *loadedVariables) loadWithURLs(files []compose.File) (compose.Project, error) {
 	known := v.stored.Provided
-	domainURL := known[provided.DomainURL]
-	if domainURL == "" {
+	if v.addresses.Routers.Domain == "" {
 		return v.load(nil)
 	}
 
 	guessed := maps.Clone(known)
 	for _, f := range files {
 		for _, name := range provided.URLNamesIn(string(f.Content)) {
-			guessed[name] = cmp.Or(known[name], provided.DefaultURL(name, v.project, domainURL))
+			guessed[name] = cmp.Or(known[name], provided.DefaultURL(name, v.project, v.addresses.Routers))
 		}
 	}
 	v.stored.Provided = guessed
@@ -32,7 +31,7 @@ func (v *loadedVariables) loadWithURLs(files []compose.File) (compose.Project, e
 		return p, err
 	}
 
-	v.stored.Provided = withURLs(known, v.project, p)
+	v.stored.Provided = withURLs(known, v.addresses, v.project, p)
 	if slices.ContainsFunc(p.Variables.Names, func(name string) bool { return v.stored.Provided[name] != guessed[name] }) {
 		return v.load(nil)
 	}
@@ -40,7 +39,7 @@ func (v *loadedVariables) loadWithURLs(files []compose.File) (compose.Project, e
 }
 
 // withURLs returns a copy of the provided variables of a project, with the URLs of new services and of the routes in the files.
-func withURLs(known map[string]string, project string, files compose.Project) map[string]string {
+func withURLs(known map[string]string, addresses app.Addresses, project string, files compose.Project) map[string]string {
 	all := maps.Collect(maps.All(known))
 	p := projectWith(project, app.ProjectVariables{Provided: known})
 	for _, s := range files.Specs {
@@ -48,7 +47,7 @@ func withURLs(known map[string]string, project string, files compose.Project) ma
 		a.Name = app.JoinName(a.Name, project)
 		a, _ = fork.Confine(p, a)
 		if name := provided.URLName(a.Name); known[name] == "" || len(a.Routes) > 0 {
-			all[name] = provided.URL(a, known[provided.DomainURL])
+			all[name] = provided.NextURL(a, addresses)
 		}
 	}
 	return all

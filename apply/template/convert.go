@@ -2,11 +2,11 @@ package template
 
 import (
 	"fmt"
-	"net/url"
 	"slices"
 
 	"go.yaml.in/yaml/v3"
 
+	"lattice/app"
 	"lattice/internal/printable"
 )
 
@@ -15,10 +15,10 @@ const ComposeFile = "compose.yaml"
 
 // A Target says where a template is going to run.
 type Target struct {
-	Project     string
-	HTTP, HTTPS url.URL           // of the routers: the cluster's domain, with a port unless that is the usual one
-	Host        string            // of the first route; empty: SERVICE-PROJECT.DOMAIN
-	Known       map[string]string // variables of the project that keep their values
+	Project string
+	Routers app.Routers
+	Host    string            // of the first route; empty: SERVICE-PROJECT.DOMAIN
+	Known   map[string]string // variables of the project that keep their values
 }
 
 // A Project is an ordinary Compose project. Only Variables has secrets.

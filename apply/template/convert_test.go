@@ -3,11 +3,12 @@ package template
 import (
 	"io/fs"
 	"maps"
-	"net/url"
 	"reflect"
 	"slices"
 	"strings"
 	"testing"
+
+	"lattice/app"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -21,7 +22,7 @@ config.mounts = [{filePath = "/conf/a.ini", content = "key=${key} $1 ${HOME}"}, 
 )
 
 func shop() Target {
-	return Target{Project: "shop", HTTP: url.URL{Host: "lab.test:8080"}, HTTPS: url.URL{Host: "lab.test"}}
+	return Target{Project: "shop", Routers: app.Routers{Domain: "lab.test", HTTPPort: 8080, HTTPSPort: 443}}
 }
 
 func convert(t *testing.T, target Target, compose, config string) Project {
@@ -198,4 +199,14 @@ func FuzzTextSurvivesEncoding(f *testing.F) {
 			t.Errorf("%q became %q, %v", text, encoded, err)
 		}
 	})
+}
+
+func TestURLsHaveHTTPSWhereThereIsACertificate(t *testing.T) {
+	target := shop()
+	target.Routers.Certified = []string{"*.lab.test"}
+	config := "variables.main = '${domain}'\nconfig.env = ['SITE=http://${main}/a', 'DB=http://db:80']\n" + webDomain + "host = '${main}'"
+	p := convert(t, target, oneService, config)
+	if p.Variables["SITE"] != "https://web-shop.lab.test/a" || p.Variables["DB"] != "http://db:80" || p.URLs[0] != "https://web-shop.lab.test" {
+		t.Errorf("got %v and %v", p.Variables, p.URLs)
+	}
 }

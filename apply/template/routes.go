@@ -65,14 +65,14 @@ func (c *converter) chooseHosts() error {
 // newHost returns an unused host name in the style of a service's default route.
 func (c *converter) newHost(service string) string {
 	hostOf := func(name string) string {
-		return app.App{Name: app.JoinName(name, c.target.Project)}.DefaultHost(0) + "." + c.target.HTTP.Hostname()
+		return app.App{Name: app.JoinName(name, c.target.Project)}.DefaultHost(0) + "." + c.target.Routers.Domain
 	}
 	host := hostOf(unusedName(Label(service), func(name string) bool { return slices.Contains(c.hosts, hostOf(name)) }))
 	if len(c.hosts) == 0 {
 		host = cmp.Or(c.target.Host, host)
 	}
 	if !strings.Contains(host, ".") {
-		host += "." + c.target.HTTP.Hostname()
+		host += "." + c.target.Routers.Domain
 	}
 
 	c.hosts = append(c.hosts, host)
@@ -152,20 +152,19 @@ func (c *converter) addRoutes() error {
 		}
 		addItem(ensure(service, extension, yaml.MappingNode), "routes", scalar(route))
 
-		scheme := "http"
-		if c.expectsHTTPS[d.Host] && c.target.HTTPS.Host != "" {
-			scheme = "https"
-		}
-		c.result.URLs = append(c.result.URLs, printable.Line(scheme+"://"+d.Host+c.routerPort(scheme)+d.Path))
+		routers := c.target.Routers
+		https := routers.HasCertificate(d.Host) || (c.expectsHTTPS[d.Host] && routers.HTTPSPort != 0)
+		c.result.URLs = append(c.result.URLs, printable.Line(routers.Origin(d.Host, https)+d.Path))
 	}
 	return nil
 }
 
-// completeURLs adds the routers' port to the project's own URLs in a text. Templates assume that it's 80 or 443.
+// completeURLs adds the routers' port to the project's own URLs in a text, since templates assume that it's 80 or 443. They get https
+// if their host has a certificate.
 func (c *converter) completeURLs(text string) string {
 	return urlStart.ReplaceAllStringFunc(text, func(url string) string {
-		scheme, host, _ := strings.Cut(url, "://")
-		host = os.Expand(host, func(expression string) string {
+		scheme, written, _ := strings.Cut(url, "://")
+		host := os.Expand(written, func(expression string) string {
 			name, _, _ := strings.Cut(expression, ":")
 			return fmt.Sprintf("%.256s", c.result.Variables[name])
 		})
@@ -180,15 +179,11 @@ func (c *converter) completeURLs(text string) string {
 		if host != bare {
 			return url
 		}
-		return url + c.routerPort(scheme)
+		return c.target.Routers.Origin(written, scheme == "https" || c.target.Routers.HasCertificate(bare))
 	})
 }
 
 // routerPort returns ":PORT", or "" if the routers have the scheme's usual port.
 func (c *converter) routerPort(scheme string) string {
-	routers := c.target.HTTP
-	if scheme == "https" {
-		routers = c.target.HTTPS
-	}
-	return strings.TrimSuffix(":"+routers.Port(), ":")
+	return strings.TrimPrefix(c.target.Routers.Origin("", scheme == "https"), scheme+"://")
 }

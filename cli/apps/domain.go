@@ -13,6 +13,7 @@ import (
 	"lattice/api/client"
 	"lattice/app"
 	"lattice/app/appform"
+	"lattice/app/provided"
 	"lattice/cli/cmdutil"
 )
 
@@ -47,14 +48,21 @@ func newDomainAdd(st *cmdutil.Streams) *cobra.Command {
 		Short: "Route a host name to an app",
 		Long: `Route a host name to an app, which keeps its other addresses. HOST may have a path and a port, as in
 shop.example.com/api:8080. The command says which DNS record you need, and shows the state of the
-certificate. The route stays through later deploys.`,
-		Example: st.Program + " domain add web shop.example.com",
+certificate. The route stays through later deploys.
+
+An app's first own domain becomes its primary URL. With --redirect, HOST sends its visitors there.`,
+		Example: st.Program + " domain add web example.com\n" + st.Program + " domain add web www.example.com --redirect",
 		Args:    domainArgs,
 	}
 
+	redirect := cmd.Flags().Bool("redirect", false, "redirect HOST to the app's primary URL; --redirect=false ends that")
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		route, err := changeDomain(ctx, st, c, args, updateFlags{addRoutes: args[1:]})
+		change := domainChange{add: args[1:]}
+		if cmd.Flags().Changed("redirect") {
+			change.redirect = redirect
+		}
+		route, err := changeDomain(ctx, st, c, args, change)
 		if err != nil {
 			return err
 		}
@@ -67,7 +75,11 @@ certificate. The route stays through later deploys.`,
 			return out.Encode(st.Out, report)
 		}
 
-		st.Success(report.Host, "%s%s is now routed to %s.", report.Host, route.Path, args[0])
+		if *redirect {
+			st.Success(report.Host, "%s%s now redirects to the primary URL of %s.", report.Host, route.Path, args[0])
+		} else {
+			st.Success(report.Host, "%s%s is now routed to %s.", report.Host, route.Path, args[0])
+		}
 		report.write(st)
 		return nil
 	})
@@ -81,7 +93,7 @@ func newDomainRemove(st *cmdutil.Streams) *cobra.Command {
 		Example: st.Program + " domain remove web shop.example.com",
 		Args:    domainArgs,
 		RunE: cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			route, err := changeDomain(ctx, st, c, args, updateFlags{removeRoutes: args[1:]})
+			route, err := changeDomain(ctx, st, c, args, domainChange{remove: args[1:]})
 			if err == nil {
 				st.Success(route.Host, "%s%s is no longer routed to %s.", route.Host, route.Path, args[0])
 			}
@@ -90,8 +102,14 @@ func newDomainRemove(st *cmdutil.Streams) *cobra.Command {
 	}
 }
 
+// A domainChange adds or removes a route.
+type domainChange struct {
+	add, remove []string
+	redirect    *bool // of the added route; nil: unchanged
+}
+
 // changeDomain adds or removes the route in args, as f says, and returns it.
-func changeDomain(ctx context.Context, st *cmdutil.Streams, c *client.Client, args []string, f updateFlags) (app.Route, error) {
+func changeDomain(ctx context.Context, st *cmdutil.Streams, c *client.Client, args []string, f domainChange) (app.Route, error) {
 	ctx, endEdit, err := c.ReserveEdit(ctx, args[0])
 	if err != nil {
 		return app.Route{}, fmt.Errorf("change the routes of %s: %w", args[0], err)
@@ -117,8 +135,13 @@ func changeDomain(ctx context.Context, st *cmdutil.Streams, c *client.Client, ar
 
 	after := before.App.WithDefaults()
 	set := appform.RouteSet{Status: before, Domain: info.Domain}
-	if err := set.Change(&after, f.addRoutes, f.removeRoutes); err != nil {
+	if err := set.Change(&after, f.add, f.remove); err != nil {
 		return route, cmdutil.AsSyntaxError(err)
+	}
+	if f.redirect != nil {
+		if err := set.SetRedirect(&after, route, *f.redirect); err != nil {
+			return route, cmdutil.AsSyntaxError(err)
+		}
 	}
 	if after, err = c.UpdateApp(ctx, after.WithDefaults(), app.RolloutOptions{}, false); err != nil {
 		return route, fmt.Errorf("change the routes of %s: %w", args[0], err)
@@ -127,10 +150,11 @@ func changeDomain(ctx context.Context, st *cmdutil.Streams, c *client.Client, ar
 	for _, warning := range after.OpenRouteWarnings(before.App) {
 		st.Warn("%s", warning)
 	}
-	route.Host = strings.ToLower(route.Host)
-	if !strings.Contains(route.Host, ".") {
-		route.Host += "." + info.Domain
+	if now, err := c.App(ctx, args[0]); err == nil && webURL(now) != webURL(before) && webURL(now) != "" {
+		st.Info("The primary URL of %s is now %s. Variables such as %s get it with the next deploy.",
+			args[0], webURL(now), provided.URLName(args[0]))
 	}
+	route.Host = app.Routers{Domain: info.Domain}.Host(route.Host)
 	return route, nil
 }
 

@@ -45,7 +45,13 @@ func RunSample(ctx context.Context, st *cmdutil.Streams) error {
 		return errors.New("the sample app has no route")
 	}
 
-	answer, err := getFromRouter(ctx, s.URLs[0])
+	info, err := b.Info(ctx)
+	if err != nil {
+		return err
+	}
+
+	host := s.App.PrimaryRoute(info.Domain).Host
+	answer, err := getFromRouter(ctx, info.RouterURL, app.Routers{Domain: info.Domain}.Host(host))
 	if err != nil {
 		return fmt.Errorf("connect to the sample app: %w", err)
 	}
@@ -66,13 +72,13 @@ func RunSample(ctx context.Context, st *cmdutil.Streams) error {
 	return nil
 }
 
-// getFromRouter sends a GET request to the router on this machine, no matter what the
-// host in the URL resolves to.
-func getFromRouter(ctx context.Context, rawURL string) (string, error) {
-	u, err := url.Parse(rawURL)
+// getFromRouter sends a GET request for a host to the HTTP port of the router on this machine, no matter what the host resolves to.
+func getFromRouter(ctx context.Context, routerURL, host string) (string, error) {
+	u, err := url.Parse(routerURL)
 	if err != nil {
 		return "", err
 	}
+	u.Host = host + strings.TrimPrefix(u.Host, u.Hostname())
 
 	port := u.Port()
 	if port == "" {
@@ -89,7 +95,7 @@ func getFromRouter(ctx context.Context, rawURL string) (string, error) {
 		},
 	}
 
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, rawURL, nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
 	if err != nil {
 		return "", err
 	}

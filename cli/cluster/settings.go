@@ -20,6 +20,7 @@ var settingFlags = map[string]string{
 	"domain":         "serve apps at NAME.`DOMAIN`",
 	"dashboard-host": "serve the dashboard at `HOST`, on the API's port (default: dashboard.DOMAIN)",
 	"api-allow":      "admit only the cluster's machines and these comma-separated `NETWORKS` to the API, the dashboard and SSH",
+	"proxies":        "trust the proxies in these comma-separated `NETWORKS`; localhost and cloudflare stand for theirs",
 	"acme-url":       "get certificates from the ACME directory at `URL`, and accept its terms of service",
 	"acme-email":     "contact email `ADDRESS` for the ACME directory",
 	"acme-ca":        "`FILE` on the brains with the CA certificates to trust when connecting to the ACME directory",
@@ -32,7 +33,7 @@ var settingFlags = map[string]string{
 func newClusterShow(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "show",
-		Short:   "Show the cluster's domain, ACME settings and allow list",
+		Short:   "Show the cluster's domain, ACME settings, proxies and allow list",
 		Example: st.Program + " cluster show",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
@@ -62,9 +63,9 @@ func newClusterSet(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "set",
 		Aliases: []string{"update"},
-		Short:   "Change the running cluster's domain, ACME settings or allow list",
-		Long: `Change the running cluster's domain, ACME settings or allow list. They stay, also after a restart. An empty
-value restores the default, and --acme-url '' turns ACME off.
+		Short:   "Change the running cluster's domain, ACME settings, proxies or allow list",
+		Long: `Change the running cluster's domain, ACME settings, proxies or allow list. They stay, also after a restart. An
+empty value restores the default, and --acme-url '' turns ACME off.
 
 Apps keep serving, but deploys, backups and sessions that are under way are interrupted. With a new domain,
 apps move to NAME.DOMAIN immediately, and their old addresses stop working.
@@ -73,6 +74,7 @@ Once ACME or one of your own certificates covers the dashboard's host, browsers 
 https://HOST:7443. That name must resolve to a brain.`,
 		Example: st.Program + " cluster set --domain apps.example.com\n" +
 			st.Program + " cluster set --acme-url https://acme-v02.api.letsencrypt.org/directory --acme-email me@example.com\n" +
+			st.Program + " cluster set --proxies cloudflare\n" +
 			st.Program + " cluster set --api-allow 203.0.113.7,10.8.0.0/24",
 		Args: cmdutil.RangeArgs(0, 0, ""),
 	}
@@ -80,6 +82,7 @@ https://HOST:7443. That name must resolve to a brain.`,
 	for name, usage := range settingFlags {
 		cmd.Flags().String(name, "", usage)
 	}
+	cmdutil.AdviseOnFlags(cmd, "trusted-proxies", "that is an option of one machine; for the whole cluster, use --proxies")
 	out := cmdutil.FormatFlag(cmd)
 
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, _ []string) error {

@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -357,7 +358,7 @@ func (i *installCmd) printSummary(ctx context.Context) error {
 		}
 
 		t.Row("  API", r.API)
-		t.Row("  apps", appsURL(info.RouterURL))
+		t.Row("  apps", appsURL(cmp.Or(info.AppsURL, info.RouterURL)))
 		t.Row("  dashboard", r.API+"  (open it with 'ltc dashboard')")
 		t.Row("  remote client", fmt.Sprintf("ltc login %s --token-file token  (copy it from %s)", r.API, install.ConfigDir))
 		t.Row("  more cells", fmt.Sprintf("ltc cell token | ssh HOST sudo ./lattice install cell --join %s --token-file /dev/stdin", r.Address))

@@ -302,7 +302,7 @@ func printReady(cmd *cobra.Command, st *cmdutil.Streams, cfg config.BrainConfig)
 		}
 		var t cmdutil.Table
 		t.Row("  API", r.API)
-		t.Row("  apps", appsURL(r.RouterURL))
+		t.Row("  apps", appsURL(r.AppsURL))
 		t.Row("  data", r.DataDir)
 		t.Row("  more cells", fmt.Sprintf("%s cell token | ssh HOST lattice cell --detach --join %s --token-file /dev/stdin",
 			st.Program, r.Address))
@@ -354,11 +354,8 @@ func printCellReady(st *cmdutil.Streams) func(cell.Ready) {
 	}
 }
 
-// appsURL returns the URL pattern of apps, http://NAME.DOMAIN.
-func appsURL(routerURL string) string {
-	const scheme = "http://"
-	return scheme + "NAME." + routerURL[len(scheme):]
-}
+// appsURL returns the URL pattern of apps, SCHEME://NAME.DOMAIN.
+func appsURL(domainURL string) string { return strings.Replace(domainURL, "://", "://NAME.", 1) }
 
 func newDown(st *cmdutil.Streams) *cobra.Command {
 	var file string

@@ -8,7 +8,6 @@ import (
 	"context"
 	"io"
 	"maps"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -35,7 +34,7 @@ type Config struct {
 	Deploys      *deploys.Runner
 	Operations   *operations.Runner
 	Repositories *repositories.Set
-	RouterURLs   func() (http, https url.URL) // see template.Target
+	Routers      func() app.Routers
 }
 
 // A Set has the catalogues during a term. It implements server.Catalogs.

@@ -100,8 +100,7 @@ func (s *Set) convert(r app.TemplateRequest, known map[string]string) (details a
 		return details, nil, err
 	}
 
-	target := template.Target{Project: r.Project, Host: r.Host, Known: known}
-	target.HTTP, target.HTTPS = s.cfg.RouterURLs()
+	target := template.Target{Project: r.Project, Host: r.Host, Known: known, Routers: s.cfg.Routers()}
 	p, err := source.Convert(target)
 	details = app.TemplateDetails{
 		Template:     t,

@@ -55,17 +55,20 @@ func (r *Runner) project(name string) app.Project {
 
 // withProvided returns a project's stored variables as deploys get them.
 func (r *Runner) withProvided(project string, vars app.ProjectVariables) app.ProjectVariables {
-	if r.cfg.DomainURL == nil {
+	if r.cfg.Routers == nil {
 		return vars
 	}
 
-	var apps []app.App
+	vars.Bound = r.cfg.BoundVariables(project)
+	return provided.Add(vars, r.project(project), r.appsOf(project), r.cfg.Routers())
+}
+
+func (r *Runner) appsOf(project string) (apps []app.App) {
 	statuses, _ := r.cfg.Apps.StatusesOf(r.cfg.Scheduler.AppNames(project))
 	for _, s := range statuses {
 		apps = append(apps, s.App)
 	}
-	vars.Bound = r.cfg.BoundVariables(project)
-	return provided.Add(vars, r.project(project), apps, r.cfg.DomainURL())
+	return apps
 }
 
 // Fork gives the new fork p, whose apps exist, its parent's variables and current releases, with values and other replacements. It

@@ -111,8 +111,8 @@ type Config struct {
 	// RemovePreviews removes the forks that Lattice has made of a project, and returns their names.
 	RemovePreviews func(ctx context.Context, project string) ([]string, error)
 
-	DomainURL      func() string                           // see provided.DomainURL
-	BoundVariables func(project string) app.BoundVariables // required with DomainURL
+	Routers        func() app.Routers
+	BoundVariables func(project string) app.BoundVariables // required with Routers
 
 	// WithEngine calls use with an engine that has the rights of who.
 	WithEngine func(ctx context.Context, who app.Principal, use func(*apply.Env) error) error

@@ -68,7 +68,22 @@ func (r *Runner) VariablesFor(who app.Principal, project string) (app.ProjectVar
 		}
 	}
 	reserved := fork.CheckReserved(r.project(project)) // local deploys ask for this first
-	return r.withProvided(project, vars), cmp.Or(err, reserved)
+	vars = r.withProvided(project, vars)
+	if len(who.Projects) > 0 { // the other names belong to other projects
+		vars.Addresses.Routers = vars.Addresses.Routers.VisibleTo(r.hostsOf(project), r.project(project).Domains)
+	}
+	return vars, cmp.Or(err, reserved)
+}
+
+// hostsOf returns the hosts in the routes of a project's apps, and their default hosts.
+func (r *Runner) hostsOf(project string) (hosts []string) {
+	for _, a := range r.appsOf(project) {
+		hosts = append(hosts, a.DefaultHost(0))
+		for _, route := range a.Routes {
+			hosts = append(hosts, route.Host)
+		}
+	}
+	return hosts
 }
 
 // markForeign returns a copy of vars with app.Variable.Foreign set.

@@ -49,6 +49,7 @@ func (b *brain) readyInfo(ctx context.Context) Ready {
 		CA:           j.CA,
 		Domain:       j.Domain,
 		RouterURL:    b.ingress.HTTPURL(j.Domain),
+		AppsURL:      b.ingress.Routers(j.Domain).DomainURL(),
 		Note:         b.ingress.Note,
 		Address:      joinAddress(b.members.Host().String(), strconv.Itoa(run.Port(b.apiLn))),
 		DataDir:      b.cfg.DataDir,

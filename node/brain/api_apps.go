@@ -7,7 +7,6 @@ import (
 	"lattice/app"
 	"lattice/app/buildpacks"
 	"lattice/leader/images"
-	"lattice/router"
 	"lattice/scheduler"
 )
 
@@ -37,8 +36,9 @@ func (s appsAPI) StatusesOf(names []string) (found []app.Status, missing []strin
 
 // withAddresses adds the URLs and TCP addresses of apps to sts, which it returns.
 func (s appsAPI) withAddresses(sts []app.Status) []app.Status {
+	routers := s.l.publicRouters()
 	for i := range sts {
-		sts[i].URLs = router.AppURLs(sts[i], s.l.cfg.Domain, s.l.ingress.HTTPURL(s.l.cfg.Domain))
+		sts[i].URLs = routers.URLs(&sts[i])
 		sts[i].PortAddresses = s.l.portAddresses(&sts[i])
 	}
 	return sts

@@ -63,6 +63,8 @@ func (s settingsAPI) Change(changes api.Settings, client string) (next api.Setti
 	}, nil
 }
 
+func (s settingsAPI) AppsURL() string { return s.l.publicRouters().DomainURL() }
+
 func (s settingsAPI) DashboardURL() string {
 	host := s.l.cfg.Dashboard()
 	if source := s.Certificate(host).Source; source != app.CertificateFromFile && source != app.CertificateFromACME {

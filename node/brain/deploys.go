@@ -43,7 +43,7 @@ func (l *leader) openDeploys() (err error) {
 			}
 			return s, nil
 		},
-		DomainURL:      l.domainURL,
+		Routers:        l.publicRouters,
 		BoundVariables: l.databases.BoundVariables,
 		Operations:     l.operations,
 		WithEngine: func(ctx context.Context, who app.Principal, use func(*apply.Env) error) error {
@@ -58,14 +58,12 @@ func (l *leader) openDeploys() (err error) {
 	return err
 }
 
-// domainURL returns the URL of the routers for browsers. It has HTTPS if their certificates aren't from the cluster's own authority.
-func (l *leader) domainURL() string {
-	router := l.cfg.Router
-	isTrusted := router.ACMEURL != "" || router.CertificateDir != "" || len(router.Certificates) > 0
-	if isTrusted && l.ingress.ServesHTTPS() {
-		return l.ingress.HTTPSURL(l.cfg.Domain)
-	}
-	return l.ingress.HTTPURL(l.cfg.Domain)
+// publicRouters returns what decides the URLs of apps. The router may have yet to learn this term's settings for ACME.
+func (l *leader) publicRouters() app.Routers {
+	r := l.ingress.Routers(l.cfg.Domain)
+	r.ACME = l.cfg.Router.ACMEURL != ""
+	r.DNSChallenge = l.cfg.Router.ACMEDNS != ""
+	return r
 }
 
 // checkRestore returns an error unless the principal of ctx can give an app an earlier state.

@@ -283,6 +283,7 @@ func (c routersAPI) FollowRoutes(ctx context.Context, cell string, fn func(wire.
 		told := wire.RouteUpdate{Version: l.routers.UpdateSent(cell, stream, began), Full: whole, Apps: apps, RemovedApps: gone}
 		if whole {
 			told.Domain = l.cfg.Domain
+			told.Proxies = l.cfg.Proxies.String()
 			told.Certificates = l.certificateSettings
 			told.DashboardURL = l.apiURLAt(l.cfg.Dashboard())
 		}

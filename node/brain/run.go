@@ -34,7 +34,8 @@ type Ready struct {
 	CA        string // certificate in PEM
 	Token     string // admin token; a secret
 	Domain    string
-	RouterURL string // URL of the domain
+	RouterURL string // HTTP URL of the domain
+	AppsURL   string // see api.Info
 	Note      string // notes about ports for the user, or ""
 	Address   string // the address at which cells reach the brain
 	DataDir   string

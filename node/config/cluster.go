@@ -21,6 +21,7 @@ func clusterOptions() map[string]func(to, from *BrainConfig) {
 		"domain":              func(to, from *BrainConfig) { to.Domain = from.Domain },
 		"dashboard-host":      func(to, from *BrainConfig) { to.DashboardHost = from.DashboardHost },
 		"api-allow":           func(to, from *BrainConfig) { to.APIAllow = from.APIAllow },
+		"proxies":             func(to, from *BrainConfig) { to.Proxies = from.Proxies },
 		"certificate-life":    func(to, from *BrainConfig) { to.CertificateLife = from.CertificateLife },
 		"renew-expired":       func(to, from *BrainConfig) { to.RenewExpired = from.RenewExpired },
 		"placement":           func(to, from *BrainConfig) { to.Pack = from.Pack },
@@ -124,6 +125,7 @@ func (b BrainConfig) LiveOptions() map[string]string {
 	r := b.Router
 	return map[string]string{
 		"api-allow": strings.Join(allowed, ","),
+		"proxies":   b.Proxies.String(),
 		"domain":    b.Domain, "dashboard-host": b.Dashboard(), "acme-url": r.ACMEURL, "acme-email": r.ACMEEmail, "acme-ca": r.ACMERoots,
 		"acme-dns": r.ACMEDNS, "acme-dns-credentials": r.ACMEDNSCredentials, "acme-dns-resolver": r.ACMEDNSResolver,
 	}

@@ -36,7 +36,7 @@ func brainWith(t *testing.T, options map[string]string) config.BrainConfig {
 func TestClusterOptions(t *testing.T) {
 	options := map[string]string{
 		"domain": "Apps.lab", "certificate-life": "1h", "renew-expired": "false", "placement": "pack", "max-starts": "3",
-		"overcommit":          "true",
+		"overcommit": "true", "proxies": "cloudflare,10.0.0.5",
 		"max-starts-per-cell": "2", "rebalance": "true", "cloudfoundry": "false", "cf-builder": "b", "cf-run-image": "r", "receptor": "true",
 		"max-build-source-mb": "5", "log-retention": "2h", "log-app-mb": "6", "log-total-mb": "7000000", "volume-backups": "s3://b/p",
 		"s3-endpoint": "https://s3.lab", "s3-credentials": "/c", "acme-url": "https://acme.lab", "acme-email": "a@lab", "acme-ca": "/ca",

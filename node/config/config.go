@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"lattice/app"
 	"lattice/internal/netstack"
 )
 
@@ -50,6 +51,7 @@ type BrainConfig struct {
 	Domain string // apps are served at NAME.Domain
 
 	DashboardHost string         // see Dashboard; empty: the default
+	Proxies       app.Proxies    // trusted by all routers, besides each one's own RouterConfig.TrustedProxies
 	APIAllow      []netip.Prefix // who may connect to the API and SSH ports, besides the cluster's machines; empty: everybody
 
 	Router RouterConfig

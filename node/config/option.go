@@ -89,6 +89,12 @@ func mainOptions() []option {
 			usage:        "admit only the cluster's machines and these comma-separated `NETWORKS` to the API, the dashboard and SSH",
 		},
 		{
+			key:          "proxies",
+			roles:        roleBrain | roleUp,
+			defaultValue: "",
+			usage:        "let all routers trust the proxies in these comma-separated `NETWORKS`; localhost and cloudflare stand for theirs",
+		},
+		{
 			key:          "network",
 			roles:        roleBrain | roleUp,
 			defaultValue: "",

@@ -151,6 +151,12 @@ func (r *reader) brain(common Common) BrainConfig {
 		}
 		b.APIAllow = append(b.APIAllow, network)
 	}
+	proxies, err := app.ParseProxies(r.text("proxies"))
+	if err != nil {
+		r.invalid("proxies", "%s", err)
+	}
+	b.Proxies = proxies
+
 	r.otherBrains(&b)
 	r.requireDistinctPorts("api", b.API, "gossip", b.Gossip)
 	r.requireDistinctPorts("api", b.API, "http", b.Router.HTTP)

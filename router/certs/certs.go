@@ -125,6 +125,9 @@ func (c *Certs) Describe(host string) app.HostCertificate {
 	return app.HostCertificate{Source: app.CertificateNone}
 }
 
+// NamesInFiles returns the sorted names in the certificates from files. The caller must not modify them.
+func (c *Certs) NamesInFiles() []string { return c.files.Load().names }
+
 // Problems says which certificates can't be used, and why.
 func (c *Certs) Problems() []string {
 	var texts []string
@@ -174,7 +177,7 @@ func (c *Certs) Run(ctx context.Context) error {
 		if old := c.files.Load(); old.changed() {
 			f := loadFiles(c.cfg.Files, c.cfg.Folder, old, time.Now())
 			c.files.Store(f)
-			c.log.Info("certificates reloaded", "names", f.hosts(), "problems", len(f.problems))
+			c.log.Info("certificates reloaded", "names", f.names, "problems", len(f.problems))
 		}
 	}
 	return nil

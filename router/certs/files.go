@@ -22,6 +22,7 @@ type fileCerts struct {
 	byPair   map[KeyPair]*tls.Certificate // the certificates in use
 	stamps   map[string]fileStamp         // of all files and directories that were read
 	problems []problem
+	names    []string // the keys of byName, sorted
 }
 
 // A problem is something that can't be read. The others are used without it.
@@ -92,6 +93,7 @@ func loadFiles(pairs []KeyPair, directory string, old *fileCerts, now time.Time)
 		f.add(cert)
 	}
 
+	f.names = slices.Sorted(maps.Keys(f.byName))
 	return f
 }
 
@@ -159,8 +161,6 @@ func (f *fileCerts) match(name string) *tls.Certificate {
 	}
 	return nil
 }
-
-func (f *fileCerts) hosts() []string { return slices.Sorted(maps.Keys(f.byName)) }
 
 // ReadRoots returns the certificates in a PEM file, as PEM, without anything else that the file has.
 func ReadRoots(path string) (string, error) {

@@ -241,7 +241,8 @@ func (l *eventLoop) checkRequest(c *clientConn, errResp *router.ErrorResponse) {
 	}
 
 	c.slot.SetUnused(false)
-	if c.proxyReq.Backend == nil { // otherwise it has started over
+	c.trustedPeer = l.router.IsTrustedProxy(c.peer) // a tunnel's connections outlast a change of the setting
+	if c.proxyReq.Backend == nil {                  // otherwise it has started over
 		l.router.CountRequest()
 	}
 	if errResp == nil {

@@ -77,6 +77,8 @@ func (c *clientConn) HeaderValues(name string) (all []string) {
 	return all
 }
 
+func (c *clientConn) Peer() netip.Addr { return c.peer }
+
 func (c *clientConn) ClientIP() netip.Addr {
 	if !c.trustedPeer {
 		return c.peer

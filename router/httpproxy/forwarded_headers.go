@@ -10,7 +10,7 @@ import (
 
 // filterHeaders removes from out what the app must not get from the client.
 func (r *request) filterHeaders(out http.Header) {
-	trusted := r.Router.IsTrustedProxy(requestHeader{r}.peerIP())
+	trusted := r.Router.IsTrustedProxy(requestHeader{r}.Peer())
 	for name, values := range out {
 		kept := values[:0]
 		for _, value := range values {
@@ -28,7 +28,7 @@ func (r *request) filterHeaders(out http.Header) {
 
 // setForwardedHeaders sets X-Forwarded-For, -Host, -Proto, Forwarded and X-Real-Ip.
 func (r *request) setForwardedHeaders(in, out *http.Request) {
-	peer := requestHeader{r}.peerIP()
+	peer := requestHeader{r}.Peer()
 	scheme := requestScheme(in)
 	host := in.Host
 	proto := scheme
@@ -63,18 +63,18 @@ func (h requestHeader) HeaderValues(name string) []string {
 	return h.req.in.Header.Values(name)
 }
 
-func (h requestHeader) peerIP() netip.Addr {
+func (h requestHeader) Peer() netip.Addr {
 	a, _ := netip.ParseAddrPort(h.req.in.RemoteAddr)
 	return a.Addr().Unmap().WithZone("")
 }
 
 func (h requestHeader) ClientIP() netip.Addr {
-	return h.req.Router.ClientBehindProxies(h.peerIP(), h.HeaderValues("X-Forwarded-For"))
+	return h.req.Router.ClientBehindProxies(h.Peer(), h.HeaderValues("X-Forwarded-For"))
 }
 
 func (h requestHeader) IsHTTPS() bool {
 	return requestScheme(h.req.in) == "https" ||
-		(h.req.Router.IsTrustedProxy(h.peerIP()) && router.FirstHeader(h, "X-Forwarded-Proto") == "https")
+		(h.req.Router.IsTrustedProxy(h.Peer()) && router.FirstHeader(h, "X-Forwarded-Proto") == "https")
 }
 
 func (h requestHeader) RequestURI() string { return h.req.in.URL.RequestURI() }

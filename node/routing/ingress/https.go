@@ -88,14 +88,37 @@ func (in *Ingress) Certificate(host string) app.HostCertificate {
 	return state
 }
 
-// Problems returns the connection limits that clients have run into, the hosts for which the ACME CA issues no certificate,
-// once for each of their apps, and the certificates from files that are about to expire.
+// Routers returns what decides the URLs of apps, as far as this router knows.
+func (in *Ingress) Routers(domain string) app.Routers {
+	ports := in.RouterPorts()
+	r := app.Routers{Domain: domain, HTTPPort: ports.HTTP, HTTPSPort: ports.HTTPS}
+	if in.https.certs != nil {
+		r.Certified = in.https.certs.NamesInFiles()
+	}
+	if s := in.https.settings.Load(); s != nil {
+		r.ACME = s.ACMEURL != ""
+		r.DNSChallenge = s.DNSChallenge
+	}
+	return r
+}
+
+// SetProxies sets the proxies that the whole cluster trusts.
+func (in *Ingress) SetProxies(text string) {
+	proxies, err := app.ParseProxies(text)
+	if err != nil {
+		in.log.Error("can't read the cluster's proxies, so none of them is trusted: upgrade this machine", "err", err)
+	}
+	in.Router.SetProxies(proxies)
+}
+
+// Problems returns the connection limits that clients have run into, the proxies that aren't trusted, the hosts for which the ACME CA
+// issues no certificate, once for each of their apps, and the certificates from files that are about to expire.
 func (in *Ingress) Problems() []app.Problem {
 	if in.Router == nil { // not open yet
 		return nil
 	}
 
-	all := in.Router.Conns.Problems(time.Now())
+	all := append(in.Router.Conns.Problems(time.Now()), in.Router.ProxyProblems(time.Now())...)
 	if in.https.certs == nil {
 		return all
 	}

@@ -13,7 +13,6 @@ import (
 	"net/http"
 	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -130,6 +129,7 @@ func (in *Ingress) Open(dir string, own func(name string) (*tls.Certificate, err
 		ConnLimits:     limits,
 	}
 	o.Net = in.net
+	o.HasCertificate = func(host string) bool { return in.Routers("").HasCertificate(host) }
 	o.FirstRequestGrace = run.FirstRequestGrace
 	o.OwnHost = in.OwnHost
 	o.OwnHandler = in.OwnHandler
@@ -394,7 +394,9 @@ func (in *Ingress) OtherPorts() map[int]string {
 func (in *Ingress) ServesHTTPS() bool { return in.https.ln != nil }
 
 // HTTPURL returns the HTTP URL of the cluster's domain.
-func (in *Ingress) HTTPURL(domain string) string { return url("http", domain, run.Port(in.httpLn), 80) }
+func (in *Ingress) HTTPURL(domain string) string {
+	return app.Routers{HTTPPort: run.Port(in.httpLn)}.Origin(domain, false)
+}
 
 // HTTPSURL returns the HTTPS URL of the cluster's domain, or "" if HTTPS is
 // disabled.
@@ -402,13 +404,5 @@ func (in *Ingress) HTTPSURL(domain string) string {
 	if in.https.ln == nil {
 		return ""
 	}
-	return url("https", domain, run.Port(in.https.ln), 443)
-}
-
-// url leaves out the default port.
-func url(scheme, host string, port, defaultPort int) string {
-	if port != defaultPort {
-		host += ":" + strconv.Itoa(port)
-	}
-	return scheme + "://" + host
+	return app.Routers{HTTPSPort: run.Port(in.https.ln)}.Origin(domain, true)
 }

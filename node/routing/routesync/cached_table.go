@@ -111,6 +111,7 @@ func (rs *Sync) saveTable() error {
 
 	if rs.Ingress != nil {
 		was.DashboardURL = rs.Ingress.Router.DashboardURL()
+		was.Proxies = rs.Ingress.Router.Proxies().String()
 	}
 	return atomicfile.WriteJSON(rs.tableFile(), struct {
 		wire.RouteUpdate

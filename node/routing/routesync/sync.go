@@ -294,6 +294,9 @@ func (rs *Sync) applyUpdate(r wire.RouteUpdate) {
 	if rs.Ingress != nil {
 		rs.Ingress.Router.SetDashboardURL(r.DashboardURL)
 	}
+	if rs.Ingress != nil && r.Full {
+		rs.Ingress.SetProxies(r.Proxies)
+	}
 
 	rs.mu.Lock()
 	defer rs.mu.Unlock()

@@ -40,9 +40,8 @@ export function ProjectState({ apps, failing }) {
 }
 
 export function Addresses({ apps }) {
-  // An app with both HTTP and HTTPS is listed once, with HTTPS.
-  const all = new Set(apps.flatMap((a) => a.spec.urls ?? []));
-  const urls = [...all].filter((url) => !(url.startsWith('http:') && all.has(url.replace('http:', 'https:'))));
+  const primary = apps.flatMap((a) => a.spec.urls?.slice(0, 1) ?? []);
+  const urls = [...new Set([...primary, ...apps.flatMap((a) => a.spec.urls ?? [])])];
   return html`<div class="fact">
     <${Icon} name="Globe" />
     <div>

@@ -77,7 +77,9 @@ const address = (r) =>
 function link(r) {
   if (r.external || r.host.startsWith('*') || r.host.includes(':')) return undefined;
   const { protocol, port } = new URL(session.info.router_url);
-  return `${protocol}//${r.host}${port ? ':' + port : ''}${r.path ?? ''}`;
+  const isOfRoute = (url) => url.replace(/^https?:\/\/([^/:]+)(:\d+)?/, '$1') === address(r);
+  const known = store.apps.get(r.apps[0])?.spec?.urls.find(isOfRoute);
+  return known ?? `${protocol}//${r.host}${port ? ':' + port : ''}${r.path ?? ''}`;
 }
 
 // state summarises the backends of a route.
