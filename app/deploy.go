@@ -40,6 +40,9 @@ type Release struct {
 	RollbackTo int      `json:"rollback_to,omitempty"` // of a rollback: the number of the release that it restores
 	Held       []string `json:"held,omitempty"`        // apps that were rolled back, and stay so until a commit changes them
 
+	// UnusedVariables has the names that were set, and that no files of the project use. It's only in the response to a VariablesChange.
+	UnusedVariables []string `json:"unused_variables,omitempty"`
+
 	Snapshot     ReleaseSnapshot `json:"snapshot,omitzero"`       // of the data that the release could change, from before it did
 	RestoredData bool            `json:"restored_data,omitempty"` // of a rollback: volumes went back to their snapshots, too
 

@@ -27,6 +27,8 @@ type Service struct {
 	UsedBy    []string  `json:"used_by"`           // apps, tasks and schedules
 	Problem   string    `json:"problem,omitempty"` // why the ServiceSpec can't be read; normally empty
 
+	Variables []string `json:"variables,omitempty"` // in which its apps find its URL, sorted; only in lists
+
 	Server *Database `json:"server,omitempty"` // only for a managed database
 }
 

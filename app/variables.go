@@ -104,6 +104,8 @@ type VariablesChange struct {
 	Set      map[string]string `json:"set,omitempty" secret:"value"` // values by name
 	Unset    []string          `json:"unset,omitempty"`              // names; their remembered values are removed, too
 	NoDeploy bool              `json:"no_deploy,omitempty"`          // make no release: the next deploy uses the variables
+
+	Force bool `json:"force,omitempty"` // also add a variable that replaces the URL of a bound database
 }
 
 // Names returns the sorted names of the variables that c changes.

@@ -32,6 +32,7 @@ func Main(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io
 	}
 
 	st := cmdutil.NewStreams(program, stdin, stdout, stderr)
+	st.FindDirectory = apps.FindDirectory
 	root := newRoot(st)
 	root.InitDefaultHelpCmd()
 	args, err := usualArgs(root, args)
@@ -103,7 +104,7 @@ func newRoot(st *cmdutil.Streams) *cobra.Command {
 	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { writeHelp(st, cmd) })
 	root.SetFlagErrorFunc(cmdutil.FlagError)
 	root.PersistentFlags().BoolVarP(&st.Quiet, "quiet", "q", false, "print only names and errors")
-	root.PersistentFlags().StringVar(&st.Project, "project", "", "use `PROJECT` (default: the target's project)")
+	root.PersistentFlags().StringVar(&st.Project, "project", "", "use `PROJECT` (default: the target's or this directory's project)")
 	root.AddCommand(serve.Commands(st)...)
 	root.AddCommand(apps.Commands(st)...)
 	root.AddCommand(tasks.Commands(st)...)

@@ -2,11 +2,12 @@ package cli
 
 import (
 	"context"
-	"lattice/cli/cmdutil"
 	"maps"
 	"slices"
 	"strings"
 	"time"
+
+	"lattice/cli/cmdutil"
 
 	"github.com/spf13/cobra"
 )
@@ -63,6 +64,9 @@ func completeNames(st *cmdutil.Streams, root *cobra.Command) {
 
 			ctx, cancel := context.WithTimeout(context.Background(), completionTimeout)
 			defer cancel()
+
+			cmd.SetContext(ctx)
+			st.EnterDirectory(cmd)
 
 			var names []string
 			for _, kind := range kinds {

@@ -34,11 +34,31 @@ func (s *server) services(wanted func(name string) bool) []app.Service {
 }
 
 func (s *server) listServices(*gin.Context) ([]app.Service, error) {
-	all := s.services(func(string) bool { return true })
-	for i := range all {
+	return s.listedServices(func(string) bool { return true }), nil
+}
+
+// listedServices is services with the variables in place of the credentials.
+func (s *server) listedServices(wanted func(name string) bool) []app.Service {
+	all := s.services(wanted)
+	specs := map[string]app.ServiceSpec{}
+	for _, x := range all {
+		specs[x.Name] = x.ServiceSpec
+	}
+
+	for i, x := range all {
+		var clients []app.App
+		statuses, _ := s.cfg.Apps.StatusesOf(x.UsedBy) // the others are tasks and schedules
+		for _, status := range statuses {
+			clients = append(clients, status.App)
+		}
+
+		get := func(short string) (app.ServiceSpec, error) {
+			return specs[app.JoinName(short, app.ProjectOf(x.Name))], nil
+		}
+		all[i].Variables = app.VariablesOf(x, clients, get)
 		all[i].Credentials = nil
 	}
-	return all, nil
+	return all
 }
 
 func (s *server) showService(c *gin.Context) (app.Service, error) {

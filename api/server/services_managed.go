@@ -142,6 +142,11 @@ func (s *server) bindService(c *gin.Context, r api.BindingRequest) (api.BindingR
 	}
 
 	result.Variable = variables[binding.Service]
+	for name, service := range next.BoundVariables(s.servicesOf(now)) {
+		if _, isHidden := now.Env[name]; isHidden && service == binding.Service { // the client warns, also for an outside database
+			result.Variable = cmp.Or(result.Variable, name)
+		}
+	}
 	result.Changed = !result.Deferred && !slices.Equal(next.Services, now.Services)
 	return result, s.saveBindings(c, next, result, service.Name)
 }

@@ -1,6 +1,9 @@
 package server
 
 import (
+	"maps"
+	"slices"
+
 	"github.com/gin-gonic/gin"
 
 	"lattice/app"
@@ -43,7 +46,24 @@ func (s *server) showVariables(c *gin.Context) (app.ProjectVariables, error) {
 }
 
 func (s *server) changeVariables(c *gin.Context, change app.VariablesChange) ([]app.Release, error) {
-	return s.cfg.Deploys.ChangeVariables(callerOf(c), c.Param("project"), change)
+	project := c.Param("project")
+	if err := s.checkBindingsStay(project, change.Set); err != nil && !change.Force {
+		return nil, err
+	}
+	return s.cfg.Deploys.ChangeVariables(callerOf(c), project, change)
+}
+
+// checkBindingsStay returns an ErrConflict if a new variable would replace the URL of one of the project's databases.
+func (s *server) checkBindingsStay(project string, set map[string]string) error {
+	services := s.listedServices(func(name string) bool { return app.ProjectOf(name) == project })
+	hidden := app.NewlyHiddenBy(set, project, services, s.cfg.Deploys.ListVariables())
+	if len(hidden) == 0 {
+		return nil
+	}
+
+	name := slices.Min(slices.Collect(maps.Keys(hidden)))
+	return app.Conflict("nothing was changed, because %s would replace the URL that bound apps get from %s: leave it out, "+
+		"or run 'ltc env set --project %s --force %[1]s=VALUE'", name, hidden[name], project)
 }
 
 func (s *server) purgeVariables(c *gin.Context) error {

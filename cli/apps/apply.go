@@ -216,7 +216,7 @@ func (a *applyCmd) dryRun(ctx context.Context, d *plan.Deployment) error {
 func explainProject(st *cmdutil.Streams, steps []plan.Step) {
 	for _, s := range steps {
 		name, project := app.SplitName(s.App)
-		if s.Action == plan.Create && s.Stored.Name != "" && st.FullName(name) != s.App {
+		if s.Action == plan.Create && s.Stored.Name != "" && st.TypedName(s.App) != name {
 			st.Info("'%[1]s --project %[2]s' finds %[3]s without .%[2]s, and '%[1]s target --project %[2]s' remembers the project.",
 				st.Program, project, name)
 			return

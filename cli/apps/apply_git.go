@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"lattice/api/client"
 	"lattice/app"
 	"lattice/apply/plan"
+	"lattice/apply/source"
 	"lattice/cli/cmdutil"
 )
 
@@ -112,8 +112,6 @@ func (g *gitFlags) change(cmd *cobra.Command, st *cmdutil.Streams, r app.Reposit
 	return r, nil
 }
 
-var notInProjectNames = regexp.MustCompile(`[^a-z0-9]+`)
-
 // applyGit runs 'apply --git'.
 func (a *applyCmd) applyGit(cmd *cobra.Command, g *gitFlags, dry bool) error {
 	st := a.st
@@ -123,7 +121,7 @@ func (a *applyCmd) applyGit(cmd *cobra.Command, g *gitFlags, dry bool) error {
 		return cmdutil.AsSyntaxError(err)
 	}
 
-	project := cmp.Or(st.CurrentProject(), strings.Trim(notInProjectNames.ReplaceAllString(strings.ToLower(address.Name()), "-"), "-"))
+	project := cmp.Or(st.CurrentProject(), source.ProjectNameFor(address.Name()))
 	if !app.IsProjectName(project) {
 		return cmdutil.UsageError(cmd, "%q can't be the name of a project: choose one with --project", project)
 	}

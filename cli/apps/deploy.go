@@ -146,26 +146,27 @@ func (d *deployCmd) open(dir string) (*source.WorkTree, error) {
 // knownName returns the name and the project as which a directory was deployed before. Either may be "".
 func knownName(tree *source.WorkTree) (name, project string) {
 	target, _ := cmdutil.CurrentTarget() // the command has reported any error
-	if last := target.Deployed[tree.Dir]; last != "" {
-		return app.SplitName(last)
-	}
-	if project, name, two := strings.Cut(tree.Remote(), "/"); two {
-		return name, project
-	}
-
-	name, project, _ = strings.Cut(tree.Remote(), ".")
-	return name, project
+	return source.KnownName(tree.Dir, target.Deployed)
 }
 
 // defaultName returns the name of a directory that hasn't been deployed.
 func defaultName(st *cmdutil.Streams, dir string) string {
 	src := new(fileFlags).source(st)
-	src.Dir, src.Project = dir, ""
-	name := cmp.Or(source.ProjectIn(src), filepath.Base(dir))
-	if app.IsProjectName(name) {
-		return name
+	src.Dir = dir
+	return source.DefaultName(src)
+}
+
+// FindDirectory is cmdutil.Streams.FindDirectory.
+func FindDirectory(st *cmdutil.Streams) source.Directory {
+	dir, err := os.Getwd()
+	if err != nil {
+		return source.Directory{}
 	}
-	return strings.Trim(notInProjectNames.ReplaceAllString(strings.ToLower(name), "-"), "-")
+
+	target, _ := cmdutil.CurrentTarget() // the command reports any error
+	src := new(fileFlags).source(st)
+	src.Dir = dir
+	return source.FindDirectory(src, target.Deployed)
 }
 
 // chooseTarget returns api.DeployUpload.Name.

@@ -3,20 +3,16 @@ package apps
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"lattice/api/client"
 	"lattice/app"
-	"lattice/apply"
 	"lattice/apply/compose"
-	"lattice/apply/source"
 	"lattice/cli/cmdutil"
 )
 
@@ -37,7 +33,7 @@ func newEnv(st *cmdutil.Streams) *cobra.Command {
 deploy. An app without a Compose file gets them as its environment and as build arguments.
 
 A change makes a release, without your files. If that fails, the variables stay as they were.
-Without --project, a change is for the Compose file in this directory, or else the current project.`,
+Without --project, a change is for the project that this directory is deployed to.`,
 		Example: st.Program + " env set --project shop LOG_LEVEL=debug\n" + st.Program + " env import .env\n" + st.Program + " env list",
 	}
 
@@ -64,9 +60,10 @@ func variablesTable(all []app.Variable) *cmdutil.Table {
 
 func newEnvSet(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "set NAME=VALUE…",
-		Short:   "Set variables, and deploy the project with them",
-		Long:    "Set variables, and deploy the project with them. NAME alone copies the value from your environment.",
+		Use:   "set NAME=VALUE…",
+		Short: "Set variables, and deploy the project with them",
+		Long: `Set variables, and deploy the project with them. NAME alone copies the value from your environment.
+A new variable that would replace the URL of a bound database, such as DATABASE_URL, needs --force.`,
 		Example: st.Program + " env set --project shop WORKERS=4 LOG_LEVEL=debug\n" + st.Program + " env set --project shop DB_PASSWORD",
 		Args:    cmdutil.RangeArgs(1, -1, "at least one NAME=VALUE"),
 	}
@@ -93,9 +90,10 @@ func newEnvUnset(st *cmdutil.Streams) *cobra.Command {
 
 func newEnvImport(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "import FILE",
-		Short:   "Set the variables of a file, and deploy the project with them",
-		Long:    "Set the variables of a file such as .env, and deploy the project with them. Other variables stay. - is standard input.",
+		Use:   "import FILE",
+		Short: "Set the variables of a file, and deploy the project with them",
+		Long: `Set the variables of a file such as .env, and deploy the project with them. Other variables stay. - is standard
+input. New variables that would replace the URL of a bound database, such as DATABASE_URL, are left out.`,
 		Example: st.Program + " env import --project shop .env\npass show shop | " + st.Program + " env import --project shop -",
 		Args:    cmdutil.RangeArgs(1, 1, "FILE"),
 	}
@@ -160,70 +158,4 @@ func confirmPurge(ctx context.Context, st *cmdutil.Streams, c *client.Client, pr
 		st.Warn("the project %s still has volumes, and this may delete the only copy of a password or key for their data", project)
 	}
 	return st.ConfirmDeletion("all variables and releases of the project " + project + " for good")
-}
-
-// changesVariables completes a command that makes the change which parse returns for its arguments.
-func changesVariables(st *cmdutil.Streams, cmd *cobra.Command, parse func([]string) (app.VariablesChange, error)) *cobra.Command {
-	noDeploy := cmd.Flags().Bool("no-deploy", false, "only store the change, for the next deploy")
-	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		change, err := parse(args)
-		if err != nil {
-			return err
-		}
-
-		change.NoDeploy = *noDeploy
-		project := cmp.Or(st.Project, source.ProjectIn(new(fileFlags).source(st)), st.CurrentProject(), app.DefaultProject)
-		releases, err := c.ChangeVariables(ctx, project, change)
-		if err != nil {
-			failure := &cmdutil.Failure{Code: cmdutil.ExitCode(err), Err: fmt.Errorf("change the variables of %s: %w", project, err)}
-			if len(change.Unset) > 0 && errors.Is(err, app.ErrInvalid) {
-				failure.Hint = "for one app, use '" + st.Program + " update APP --unset-env NAME'"
-			}
-			return failure
-		}
-		if err := followVariables(ctx, st, c, releases); err != nil {
-			return err
-		}
-
-		st.Success(project, "Changed %s in the project %s.", strings.Join(change.Names(), ", "), project)
-		if len(releases) == 0 {
-			st.Info("Nothing was deployed: the change takes effect with the project's next deploy.")
-			warnOfNamesake(ctx, st, c, project)
-		}
-		return nil
-	})
-	return cmd
-}
-
-// warnOfNamesake warns if the user may have taken an app for a project, since 'git push' names either after its repository.
-func warnOfNamesake(ctx context.Context, st *cmdutil.Streams, c *client.Client, project string) {
-	if _, err := c.App(ctx, project); err == nil && project != app.DefaultProject {
-		st.Warn("the app %s is in the project %s, so it doesn't get these variables: if you mean that app, use --project %[2]s",
-			project, app.DefaultProject)
-	}
-}
-
-// followVariables prints the output of the releases for a change of variables, and fails if one of them does.
-func followVariables(ctx context.Context, st *cmdutil.Streams, c *client.Client, releases []app.Release) error {
-	progress := st.Engine(c).Progress
-	var failed []error
-	for i, d := range releases {
-		d, err := c.FollowRelease(ctx, d.ID, func(text string) { apply.Relay(progress, text) })
-		if err != nil {
-			cancelIfInterrupted(ctx, st, c, releases[i:]...)
-			return err
-		}
-		if d.State != app.ReleaseSucceeded {
-			failed = append(failed, errors.New(d.Error))
-		}
-	}
-	if len(failed) == 0 {
-		return nil
-	}
-
-	hint := "the variables are unchanged; --no-deploy stores them without a release"
-	if len(failed) < len(releases) {
-		hint = "the change is stored, because other apps of the project run with it"
-	}
-	return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: errors.Join(failed...), Hint: hint}
 }

@@ -55,7 +55,11 @@ ltc logs --project shop --where level=error`, "ltc", st.Program),
 		if t.Lines < client.AllLines {
 			return cmdutil.UsageError(cmd, "--lines %d: must be 0 or more, or -1 for all", t.Lines)
 		}
-		if len(names) == 0 && st.CurrentProject() == "" {
+		project := ""
+		if len(names) == 0 {
+			project = st.ProjectHere()
+		}
+		if len(names) == 0 && project == "" {
 			return cmdutil.UsageError(cmd, "logs needs APP or --project")
 		}
 		if t.Filter, err = filter(time.Now()); err != nil {
@@ -79,7 +83,7 @@ ltc logs --project shop --where level=error`, "ltc", st.Program),
 		if err != nil {
 			return err
 		}
-		if err := selectLogs(cmd.Context(), &t, b, names, st.CurrentProject()); err != nil {
+		if err := selectLogs(cmd.Context(), &t, b, names, project); err != nil {
 			return fmt.Errorf("logs of %s: %w", t.App, err)
 		}
 		if err := b.CheckLeader(cmd.Context()); err != nil {

@@ -89,6 +89,10 @@ func appsToOpen(st *cmdutil.Streams, all []app.Status, name string) []app.Status
 		}
 	}
 
+	if here := st.DirectoryProject(); here != "" {
+		return where(func(_ app.App, _, project string) bool { return project == here })
+	}
+
 	isListed := st.ListFilter()
 	return where(func(a app.App, _, _ string) bool { return isListed(a.Name) })
 }

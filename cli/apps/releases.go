@@ -132,10 +132,12 @@ func findRelease(ctx context.Context, st *cmdutil.Streams, c *client.Client, arg
 		return args[0], nil
 	}
 
+	here := st.TakeDirectoryProject()
 	all, err := c.Releases(ctx)
 	isListed := st.ListFilter()
 	all = slices.DeleteFunc(all, func(d app.Release) bool {
-		return !isListed(app.JoinName(d.Name, d.Project)) || (len(args) > 0 && strconv.Itoa(d.Number) != args[0])
+		isElsewhere := !isListed(app.JoinName(d.Name, d.Project)) || (here != "" && d.Project != here)
+		return isElsewhere || (len(args) > 0 && strconv.Itoa(d.Number) != args[0])
 	})
 	switch {
 	case err != nil:

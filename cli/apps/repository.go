@@ -61,7 +61,10 @@ only one that has a repository.`,
 func ofRepository(st *cmdutil.Streams, cmd *cobra.Command, run func(context.Context, *client.Client, string) error) *cobra.Command {
 	cmd.Args, cmd.Example = cmdutil.RangeArgs(0, 1, "a PROJECT"), strings.Join([]string{st.Program, "repository", cmd.Name(), "shop"}, " ")
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		if project := append(args, st.CurrentProject())[0]; project != "" {
+		if len(args) > 0 {
+			return run(ctx, c, args[0])
+		}
+		if project := st.ProjectHere(); project != "" {
 			return run(ctx, c, project)
 		}
 

@@ -30,7 +30,7 @@ func newRollback(st *cmdutil.Streams) *cobra.Command {
 		Long: `Roll an app back to an earlier revision, by default to the previous one.
 Routes and the number of instances don't change, and neither does the data in its volumes.
 
-With --project and without an app, roll the whole project back to the previous release, or to the release
+Without an app, roll back the whole project of --project or of this directory, to the previous release or the one
 with the given number. What you have set by hand stays. Commits don't undo a rollback until they change its files.
 
 Volumes with snapshots get one before each update. --restore-data undoes the last update and rolls the
@@ -57,11 +57,11 @@ If some of that data has no snapshot, nothing is rolled back until you name the 
 			only[i] = st.FullName(name)
 		}
 
-		if number, ok := releaseArgument(cmd, args); ok {
+		if number, ok := releaseArgument(st, cmd, args); ok {
 			if keep {
 				return cmdutil.UsageError(cmd, "--keep-data needs an APP")
 			}
-			r := app.ProjectRollback{Project: st.CurrentProject(), Release: number, RestoreData: restore, Only: only}
+			r := app.ProjectRollback{Project: st.ProjectHere(), Release: number, RestoreData: restore, Only: only}
 			return rollBackProject(cmd, st, r, w, *out)
 		}
 		if len(args) == 0 {
@@ -120,8 +120,8 @@ If some of that data has no snapshot, nothing is rolled back until you name the 
 }
 
 // releaseArgument reports whether the command is about a project, and returns the number of the release, or 0.
-func releaseArgument(cmd *cobra.Command, args []string) (number int, ok bool) {
-	if !cmd.Flags().Changed("project") || len(args) > 1 {
+func releaseArgument(st *cmdutil.Streams, cmd *cobra.Command, args []string) (number int, ok bool) {
+	if len(args) > 1 || (!cmd.Flags().Changed("project") && st.DirectoryProject() == "") {
 		return 0, false
 	}
 	if len(args) == 0 {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -99,6 +100,7 @@ func bindingCommand(st *cmdutil.Streams, cmd *cobra.Command, change bindingChang
 		case err != nil:
 			return withServiceHint(st, err)
 		case result.Deferred && result.Variable != "":
+			warnOfProjectVariable(ctx, st, c, project, result.Variable)
 			st.Success(name, "There is no app %s yet. It will get %s when you deploy it.", name, result.Variable)
 			return nil
 		case result.Deferred:
@@ -117,6 +119,7 @@ func awaitBinding(ctx context.Context, st *cmdutil.Streams, c *client.Client, na
 	}
 
 	if _, isSet := now.App.Env[r.Variable]; isSet {
+		warnOfProjectVariable(ctx, st, c, app.ProjectOf(name), r.Variable)
 		st.Warn("%s keeps its own %s: remove that where you set it, or with '%s update %[1]s --unset-env %[2]s'", name, r.Variable, st.Program)
 	} else if r.Variable != "" {
 		st.Info("%s gets the database's URL in %s.", name, r.Variable)
@@ -130,4 +133,12 @@ func awaitBinding(ctx context.Context, st *cmdutil.Streams, c *client.Client, na
 		st.Success(name, "%s", cmp.Or(text, name+" is changing."))
 		return nil
 	})
+}
+
+// warnOfProjectVariable warns if a project has a variable with the name in which an app is to get a database's URL.
+func warnOfProjectVariable(ctx context.Context, st *cmdutil.Streams, c *client.Client, project, name string) {
+	all, _ := c.Variables(ctx) // the binding has been made anyway
+	if slices.ContainsFunc(all, func(v app.Variable) bool { return v.Project == project && v.Name == name }) {
+		st.Warn("the project's variable %s replaces the database's URL: '%s env unset --project %s %[1]s' removes it", name, st.Program, project)
+	}
 }

@@ -130,8 +130,8 @@ func withReceiver(ctx context.Context, st *cmdutil.Streams, name string, use fun
 	if strings.Contains(name, "://") { // it would be repeated in the error
 		return cmdutil.Fail(cmdutil.ExitSyntax, errors.New("name the receiver as 'ltc alert receiver list' does, not by its URL"))
 	}
-	err := use(ctx, st.FullName(name))
-	if errors.Is(err, app.ErrNotFound) && st.FullName(name) != name {
+	err := use(ctx, st.InChosenProject(name))
+	if errors.Is(err, app.ErrNotFound) && st.InChosenProject(name) != name {
 		return use(ctx, name)
 	}
 	return err

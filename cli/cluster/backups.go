@@ -371,7 +371,7 @@ of a project wait meanwhile. The brain does this by itself every day; of large b
 	cmd.Flags().BoolVar(&scope.Cluster, "cluster", false, "check all projects and the brain's state")
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 		if !scope.Cluster {
-			scope.Project = cmp.Or(st.CurrentProject(), app.DefaultProject)
+			scope.Project = cmp.Or(st.ProjectHere(), app.DefaultProject)
 		}
 		if err := c.CheckBackups(ctx, scope); err != nil {
 			return fmt.Errorf("check the backups: %w", err)

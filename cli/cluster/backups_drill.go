@@ -40,7 +40,7 @@ for a recent row. Regular drills need a backup plan for the project or the clust
 		if err := cmdutil.MutuallyExclusive(cmd, "check", "output"); err != nil {
 			return err
 		}
-		project := cmp.Or(st.CurrentProject(), app.DefaultProject)
+		project := cmp.Or(st.ProjectHere(), app.DefaultProject)
 		if *every != "" || *check != "" {
 			return planDrill(ctx, st, c, project, *every, *check)
 		}

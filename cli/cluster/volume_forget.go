@@ -37,7 +37,7 @@ has at PATH, which may be nothing.`,
 			return err
 		}
 
-		project := cmp.Or(st.CurrentProject(), app.DefaultProject)
+		project := cmp.Or(st.ProjectHere(), app.DefaultProject)
 		r := api.ForgetPathRequest{Path: path.Clean(args[0]), Cell: cell}
 		if err := c.ForgetHostPath(cmd.Context(), project, r); err != nil {
 			return fmt.Errorf("forget %s: %w", r.Path, err)

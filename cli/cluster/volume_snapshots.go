@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -58,6 +59,9 @@ The volumes must have snapshots turned on; see 'volume set'.` + volumeArgumentHe
 
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
+		if len(names) == 0 {
+			st.Project = cmp.Or(st.Project, st.TakeDirectoryProject())
+		}
 		if len(names) == 0 && st.Project == "" {
 			return cmdutil.UsageError(cmd, "snapshot needs a VOLUME, or --project")
 		}

@@ -15,9 +15,9 @@ import (
 	"lattice/app"
 )
 
-// CurrentProject returns the project for unqualified names, from --project, LATTICE_PROJECT or the target, in that
+// CurrentProject returns the project that the user has chosen with --project, LATTICE_PROJECT or the target, in that
 // order. The result may be a pattern, and is "" if no project was chosen; unqualified names are then in
-// app.DefaultProject.
+// DirectoryProject or app.DefaultProject.
 func (st *Streams) CurrentProject() string {
 	if st.Project != "" {
 		return st.Project
@@ -43,7 +43,7 @@ func (st *Streams) AdviseOn(names ...string) {
 		return app.ProjectOf(name) != app.DefaultProject
 	}
 	about := (len(names) > 0 && !slices.ContainsFunc(names, elsewhere)) || (len(names) == 0 && st.Project == app.DefaultProject)
-	if about && cmp.Or(usualProject(), app.DefaultProject) != app.DefaultProject {
+	if about && cmp.Or(usualProject(), st.DirectoryProject(), app.DefaultProject) != app.DefaultProject {
 		st.Program = strings.TrimSuffix(st.Program, flag) + flag
 	}
 }
@@ -61,14 +61,20 @@ func (st *Streams) FullName(typed string) string {
 
 	name, project := app.SplitName(called)
 	if name == called {
-		project = st.CurrentProject()
+		project = st.projectFor(name)
 	}
 	return app.JoinName(name, project) + rest
 }
 
+// InChosenProject is FullName for things that don't belong to the working directory's project, such as the receivers of alerts.
+func (st *Streams) InChosenProject(typed string) string {
+	return (&Streams{Project: st.Project}).FullName(typed)
+}
+
 // TypedName is the opposite of FullName.
 func (st *Streams) TypedName(full string) string {
-	if name, _ := app.SplitName(full); st.FullName(name) == full {
+	name, project := app.SplitName(full)
+	if project == cmp.Or(st.CurrentProject(), st.DirectoryProject(), app.DefaultProject) {
 		return name
 	}
 	if !strings.Contains(full, ".") {
@@ -90,6 +96,7 @@ func ResolveNames(st *Streams, cmd *cobra.Command) {
 	}
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		st.EnterDirectory(cmd)
 		args = slices.Clone(args)
 		var names []string
 		for i := range args {
@@ -145,7 +152,7 @@ func similarApps(cmd *cobra.Command, full string) string {
 		case a.App.Name == full:
 			return "" // something else is missing
 		case other == name, other == below && in == name: // the latter is PROJECT/APP
-			others = append(others, a.App.Name)
+			others = append(others, a.App.Name+defaultSuffix(in, project))
 		case in == name:
 			members = append(members, a.App.Name)
 		case in == project:
@@ -160,6 +167,14 @@ func similarApps(cmd *cobra.Command, full string) string {
 		return adviseOnProject(cmd, name, members)
 	case near != "":
 		return "did you mean " + near + "?"
+	}
+	return ""
+}
+
+// defaultSuffix returns what the name of an app in a project needs for a user whose names mean apps in another one.
+func defaultSuffix(project, usual string) string {
+	if project == app.DefaultProject && usual != project {
+		return "." + project
 	}
 	return ""
 }

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"unicode/utf8"
 
+	"lattice/apply/source"
+
 	"golang.org/x/term"
 )
 
@@ -22,6 +24,9 @@ type Streams struct {
 	Quiet   bool   // print only names and errors
 	NoInfo  bool   // print no progress or remarks, but all results
 	Project string // of --project; see CurrentProject
+
+	FindDirectory func(*Streams) source.Directory // looks at the working directory; nil: it belongs to no project
+	here          *directoryScope                 // of the running command; nil: none runs
 }
 
 // InfoOutput returns the screen for progress and remarks: err, or a sink if quiet.

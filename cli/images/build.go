@@ -142,7 +142,7 @@ A build is a task that runs unprivileged in its own container: 'tasks --builds' 
 			dir = args[1]
 		}
 
-		r, err := f.request(cmd, args[0], dir, st.FullName("any"))
+		r, err := f.request(cmd, args[0], dir, st.InChosenProject("any"))
 		if err != nil {
 			return err
 		}

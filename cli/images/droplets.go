@@ -69,7 +69,7 @@ select a Paketo buildpack.`,
 			f.packs = append(f.packs, pack)
 		}
 
-		r, err := f.request(cmd, args[0], dir, st.FullName("any"))
+		r, err := f.request(cmd, args[0], dir, st.InChosenProject("any"))
 		if err != nil {
 			return err
 		}

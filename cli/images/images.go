@@ -283,7 +283,7 @@ func PushImage(ctx context.Context, st *cmdutil.Streams, file, want, other strin
 		return "", err
 	}
 
-	_, project := app.SplitName(st.FullName("any"))
+	_, project := app.SplitName(st.InChosenProject("any"))
 	want = apply.RepoFor(want, who.Projects, project)
 	base, via := c.RegistryEndpoint()
 	_, err = img.Push(ctx, archive.Remote{

@@ -127,8 +127,11 @@ func (f *taskFlags) prepare(cmd *cobra.Command, st *cmdutil.Streams, args []stri
 // inAppsProject returns the unique name of a task or schedule. With --as, a name in the current project moves to the app's project.
 func (f *taskFlags) inAppsProject(st *cmdutil.Streams, name string) string {
 	short, _ := app.SplitName(name)
-	if f.as == "" || st.FullName(short) != st.FullName(name) {
+	if short != name && st.TypedName(st.FullName(name)) != short {
 		return st.FullName(name)
+	}
+	if f.as == "" {
+		return app.JoinName(short, st.ProjectHere())
 	}
 	return app.JoinName(short, app.ProjectOf(f.as))
 }

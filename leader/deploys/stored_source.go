@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -38,6 +39,7 @@ func (r *Runner) ChangeVariables(who app.Principal, project string, change app.V
 		if err != nil {
 			return nil, err
 		}
+		d.UnusedVariables = unusedBy(change, current)
 		started = append(started, d)
 	}
 
@@ -90,13 +92,20 @@ func affectedBy(change app.VariablesChange, current []Release) []Release {
 		if r.Source == nil || change.NoDeploy {
 			return true
 		}
-		return len(current) > 1 && !r.uses(change)
+		return len(current) > 1 && !r.uses(change.Names()...)
+	})
+}
+
+// unusedBy returns the sorted names that a change sets, and that none of the releases uses.
+func unusedBy(change app.VariablesChange, current []Release) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(change.Set)), func(name string) bool {
+		return slices.ContainsFunc(current, func(r Release) bool { return r.uses(name) })
 	})
 }
 
 // uses reports whether the source of r is known, and uses any of the variables.
-func (r Release) uses(change app.VariablesChange) bool {
-	names := append(change.Names(), "*")
+func (r Release) uses(variables ...string) bool {
+	names := append(slices.Clip(variables), "*")
 	return r.Source != nil && slices.ContainsFunc(r.Source.Variables, func(name string) bool { return slices.Contains(names, name) })
 }
 
