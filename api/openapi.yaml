@@ -6970,6 +6970,16 @@ components:
         current_password:
           description: needed in a browser's session, if the user has a password.
           type: string
+    Addresses:
+      description: Addresses has what a deploy needs, besides its files, to work out the URLs that a project's apps are going to have.
+      type: object
+      required: [routers]
+      properties:
+        routers: {$ref: '#/components/schemas/Routers'}
+        by_hand:
+          description: '`by_hand` has the routes that users have added or changed since the last deploy, by app. Their only options are the redirects.'
+          type: object
+          additionalProperties: {type: array, items: {$ref: '#/components/schemas/Route'}}
     Alert:
       description: An Alert is something that needs a person's attention.
       type: object
@@ -10854,6 +10864,9 @@ components:
         api_url:
           description: https://IP:PORT, at which other machines reach the API.
           type: string
+        apps_url:
+          description: HTTPSURL if the default hosts of apps have a certificate, else `router_url`.
+          type: string
         dashboard_url:
           description: 'has a certificate from ACME or a file; empty: there is none.'
           type: string
@@ -13136,6 +13149,9 @@ components:
         bound:
           description: the project's bindings, whose variables are among the provided ones.
           $ref: '#/components/schemas/BoundVariables'
+        addresses:
+          description: comes with `provided`.
+          $ref: '#/components/schemas/Addresses'
     Protection:
       description: Protection describes the least protected of a project's volumes and mounted directories.
       type: object
@@ -13473,6 +13489,10 @@ components:
           type: integer
         held:
           description: apps that were rolled back, and stay so until a commit changes them.
+          type: array
+          items: {type: string}
+        unused_variables:
+          description: '`unused_variables` has the names that were set, and that no files of the project use. It''s only in the response to a VariablesChange.'
           type: array
           items: {type: string}
         snapshot:
@@ -14400,6 +14420,9 @@ components:
           type: integer
         request_headers: {$ref: '#/components/schemas/HeaderRules'}
         response_headers: {$ref: '#/components/schemas/HeaderRules'}
+        redirect:
+          description: redirect requests to the host of the app's primary URL, with their paths.
+          type: boolean
         redirect_https:
           description: redirect HTTP requests to https.
           type: boolean
@@ -14485,6 +14508,9 @@ components:
           $ref: '#/components/schemas/CertificateSettings'
         dashboard_url:
           description: 'for redirects of its host; only if `whole`; empty: unchanged.'
+          type: string
+        proxies:
+          description: that all routers trust, separated by commas; only if `whole`.
           type: string
         peers:
           description: all peers in the private network; empty if unchanged.
@@ -14600,6 +14626,30 @@ components:
           description: whether the router holds each configured floating address.
           type: object
           additionalProperties: {type: boolean}
+    Routers:
+      description: Routers describes how browsers reach a cluster's routers. It decides the URLs of apps.
+      type: object
+      required: [domain]
+      properties:
+        domain:
+          description: of the cluster.
+          type: string
+        http_port:
+          description: '0: 80.'
+          type: integer
+        https_port:
+          description: '0: HTTPS is off.'
+          type: integer
+        certified:
+          description: the sorted names in the user's own certificates, also wildcards.
+          type: array
+          items: {type: string}
+        acme:
+          description: public hosts get certificates when they need them.
+          type: boolean
+        dns_challenge:
+          description: so do wildcards.
+          type: boolean
     SSH:
       description: SSH describes the SSH port, if enabled.
       type: object
@@ -14808,6 +14858,10 @@ components:
         problem:
           description: why the ServiceSpec can't be read; normally empty.
           type: string
+        variables:
+          description: in which its apps find its URL, sorted; only in lists.
+          type: array
+          items: {type: string}
         server:
           description: only for a managed database.
           $ref: '#/components/schemas/Database'
@@ -15031,7 +15085,7 @@ components:
           type: [array, "null"]
           items: {type: string}
     Settings:
-      description: 'Settings are options of the whole cluster, by the names of their flags: domain, dashboard-host, api-allow, acme-url, acme-email, acme-ca, acme-dns, acme-dns-credentials and acme-dns-resolver. In a change, an empty value restores the default.'
+      description: 'Settings are options of the whole cluster, by the names of their flags: domain, dashboard-host, api-allow, proxies, acme-url, acme-email, acme-ca, acme-dns, acme-dns-credentials and acme-dns-resolver. In a change, an empty value restores the default.'
       type: object
       additionalProperties: {type: string}
     SharedQuota:
@@ -15987,6 +16041,9 @@ components:
           items: {type: string}
         no_deploy:
           description: 'make no release: the next deploy uses the variables.'
+          type: boolean
+        force:
+          description: also add a variable that replaces the URL of a bound database.
           type: boolean
     Volume:
       description: A Volume is a directory whose content outlives containers.

@@ -166,7 +166,7 @@ func load(ctx context.Context, vars *resolver, files []File, services []string, 
 	r.restoreWatchPaths(project)
 	r.dropInherited(project)
 	vars.recordPassed(project)
-	envErr = vars.resolveEnvironments(project)
+	envErr = vars.resolveEnvironments(project, services)
 
 	if o != nil {
 		if err := r.applyOverride(project, *o); err != nil {
@@ -240,18 +240,6 @@ func configDetails(r *resolver, files []File) (types.ConfigDetails, error) {
 
 // ErrEnvFile is returned if the env_file of a service is missing or can't be used.
 var ErrEnvFile = errors.New("unusable env_file")
-
-// resolveEnvironments resolves the variables of all services, and returns the first error.
-func (r *resolver) resolveEnvironments(project *types.Project) (first error) {
-	for _, name := range project.ServiceNames() {
-		s := project.Services[name]
-		if err := r.resolveEnvironment(&s, project.Environment); err != nil && first == nil {
-			first = app.WithCause(app.Invalid("service %s: env_file: %s", name, err), ErrEnvFile)
-		}
-		project.Services[name] = s
-	}
-	return first
-}
 
 // IsTrue reports whether a variable such as COMPOSE_REMOVE_ORPHANS is turned on.
 func IsTrue(value string) bool {

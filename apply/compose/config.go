@@ -82,7 +82,7 @@ func LoadConfig(
 	}
 
 	if !o.NoEnvResolution {
-		c.envErr = vars.resolveEnvironments(c.project)
+		c.envErr = vars.resolveEnvironments(c.project, nil)
 		for name, s := range c.project.Services {
 			s.EnvFiles = nil
 			c.project.Services[name] = s

@@ -3,7 +3,9 @@ package compose
 import (
 	"bufio"
 	"bytes"
+	"errors"
 	"io"
+	"io/fs"
 	"maps"
 	"regexp"
 	"strconv"
@@ -107,6 +109,27 @@ func parseRawEnvFile(r io.Reader, path string, vars map[string]string, lookup fu
 	}
 
 	return lines.Err()
+}
+
+// resolveEnvironments resolves the variables of all services, and returns the first error. If services are named, only they and their
+// dependencies need their files.
+func (r *resolver) resolveEnvironments(project *types.Project, named []string) (first error) {
+	needed, err := project.WithSelectedServices(named)
+	if err != nil { // the caller says which name is wrong
+		needed = project
+	}
+
+	for _, name := range project.ServiceNames() {
+		s := project.Services[name]
+		err := r.resolveEnvironment(&s, project.Environment)
+		_, isNeeded := needed.Services[name]
+		isHarmless := !isNeeded && errors.Is(err, fs.ErrNotExist)
+		if err != nil && !isHarmless && first == nil {
+			first = app.WithCause(app.Invalid("service %s: env_file: %s", name, err), ErrEnvFile)
+		}
+		project.Services[name] = s
+	}
+	return first
 }
 
 // resolveEnvironment merges env_file into environment, which takes precedence, and looks

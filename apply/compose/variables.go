@@ -226,7 +226,8 @@ func (r *resolver) readServiceFile(entry types.EnvFile, lookup lookupFunc) (map[
 	maps.DeleteFunc(own, func(_ string, v app.Variable) bool { return v.Repository != "" })
 
 	needsStandIn := isUnknown && bool(entry.Required)
-	hasStandIn := filepath.IsLocal(name) && (len(own) > 0 || (r.FromStoredSource && name == dotEnv))
+	isInFork := r.OnBrain && r.Provided[provided.ForkOf] != "" // a preview may have no variables at all
+	hasStandIn := filepath.IsLocal(name) && (len(own) > 0 || isInFork || (r.FromStoredSource && name == dotEnv))
 	switch {
 	case needsStandIn && !hasStandIn:
 		return nil, err

@@ -333,8 +333,10 @@ func (c *child) prepare(ctx context.Context) (*plan.Deployment, error) {
 	case !info.IsDir():
 		src.Dir = filepath.Dir(dir)
 		src.Paths = []string{dir}
+		enterDirectory(src.Dir)
 		c.findVariables(ctx, source.Source{Dir: src.Dir, Env: options, ComposeFiles: src.Paths})
 	case source.ComposeFilesIn(dir) != nil:
+		enterDirectory(dir)
 		c.findVariables(ctx, src)
 	default:
 		src.Paths = source.AppFilesIn(dir)
@@ -393,6 +395,12 @@ func (c *child) prepare(ctx context.Context) (*plan.Deployment, error) {
 // isMissingFile reports whether err says that a file doesn't exist. compose-go passes on the system's error as text, or has its own.
 func isMissingFile(err error) bool {
 	return strings.Contains(err.Error(), "no such file") || strings.Contains(err.Error(), "not found")
+}
+
+// enterDirectory makes the directory of Compose files the child's working directory, as it is for a user. compose-go looks there for the
+// env_file of an include within an included file.
+func enterDirectory(dir string) {
+	_ = os.Chdir(dir) // the loader says what it can't read
 }
 
 // findVariables adds the variables of Compose files to a preview. If the files can't be read, Load says why.

@@ -180,6 +180,9 @@ func (c *child) prepareStored(ctx context.Context) (*plan.Deployment, error) {
 	if err := restoreFiles(*c.StoredSource); err != nil {
 		return nil, fmt.Errorf("restore the files of the release: %w", err)
 	}
+	if parts := c.StoredSource.Parts; len(parts) > 0 {
+		enterDirectory(parts[0].Dir)
+	}
 	apps, err := c.Brain.Apps(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list the apps: %w", err)
