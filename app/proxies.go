@@ -60,9 +60,18 @@ func (p Proxies) Networks() []netip.Prefix { return p.networks }
 // String returns the text for ParseProxies.
 func (p Proxies) String() string { return strings.Join(p.names, ",") }
 
-// TextWith is String with one more proxy.
-func (p Proxies) TextWith(name string) string {
-	return strings.Join(append(slices.Clip(p.names), name), ",")
+const proxiesCommand = "cluster set --proxies "
+
+// CommandToTrust returns the arguments of the ltc command that adds a proxy to p.
+func (p Proxies) CommandToTrust(name string) string {
+	return proxiesCommand + strings.Join(append(slices.Clip(p.names), name), ",")
+}
+
+// IsProxiesCommand reports whether CommandToTrust may have returned a text.
+func IsProxiesCommand(text string) bool {
+	list, ok := strings.CutPrefix(text, proxiesCommand)
+	p, err := ParseProxies(list)
+	return ok && err == nil && p.String() == list && list != ""
 }
 
 // ProxyName returns the word for ParseProxies that goes on covering a proxy at peer when its address changes. containers is the private

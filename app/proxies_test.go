@@ -15,10 +15,25 @@ func TestTheNameOfAProxyCoversIt(t *testing.T) {
 	} {
 		peer := netip.MustParseAddr(address)
 		name := app.ProxyName(peer, netip.MustParsePrefix("10.8.0.0/16"))
-		p, err := app.ParseProxies(app.Proxies{}.TextWith(name))
+		p, err := app.ParseProxies(name)
 		isCovered := slices.ContainsFunc(p.Networks(), func(n netip.Prefix) bool { return n.Contains(peer) })
 		if name != want || err != nil || !isCovered || app.IsLikelyProxy(peer) == (address == "203.0.113.9") {
 			t.Errorf("%s: got %s with the networks %v and the error %v", address, name, p.Networks(), err)
+		}
+	}
+}
+
+func TestIsProxiesCommand(t *testing.T) {
+	for text, want := range map[string]bool{
+		app.Proxies{}.CommandToTrust("localhost"):               true,
+		"cluster set --proxies cloudflare,10.0.0.5":             true,
+		"cluster set --proxies localhost --domain evil.example": false,
+		"cluster set --proxies localhost;reboot":                false,
+		"cluster set --proxies ":                                false,
+		"localhost":                                             false,
+	} {
+		if got := app.IsProxiesCommand(text); got != want {
+			t.Errorf("%q: got %t", text, got)
 		}
 	}
 }

@@ -89,7 +89,7 @@ func (r *Router) ProxyProblems(now time.Time) (all []app.Problem) {
 			What:    "doesn't trust the proxy at " + p.name,
 			Error:   "apps see its address instead of the visitor's and take HTTPS for HTTP, and routes with redirect-https refuse its requests",
 			Since:   p.since.UTC(),
-			Command: "cluster set --proxies " + r.Proxies().TextWith(p.name),
+			Command: r.Proxies().CommandToTrust(p.name),
 			Advice:  advice,
 		})
 	}

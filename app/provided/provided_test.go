@@ -9,6 +9,7 @@ import (
 func TestReferencesInValues(t *testing.T) {
 	routes := []app.Route{{Host: "*.example.com"}, {Host: "www.example.com", Path: "/api/"}}
 	apps := []app.App{{Name: "admin_ui.shop"}, {Name: "api.shop", Routing: app.Routing{Routes: routes}}}
+	routers := app.Routers{Domain: "lab.test", HTTPSPort: 8443, ACME: true}
 	for value, want := range map[string]string{
 		"${LATTICE_URL_API}/v1":     "https://www.example.com:8443/api/v1",
 		"${LATTICE_URL_ADMIN_UI}":   "https://admin_ui-shop.lab.test:8443",
@@ -18,7 +19,7 @@ func TestReferencesInValues(t *testing.T) {
 		"pa$$ ${HOME} $LATTICE_URL": "pa$$ ${HOME} $LATTICE_URL",
 	} {
 		stored := app.ProjectVariables{Values: map[string]app.Variable{"X": {Value: value}, "LATTICE_URL_CDN": {Value: "chosen"}}}
-		if got := Add(stored, app.Project{Name: "shop"}, apps, app.Routers{Domain: "lab.test", HTTPSPort: 8443, ACME: true}).Env()["X"]; got != want {
+		if got := Add(stored, app.Project{Name: "shop"}, apps, routers).Env()["X"]; got != want {
 			t.Errorf("%s: got %q, want %q", value, got, want)
 		}
 		if got := DiffersInFork(stored, "*"); got != (value != want) {

@@ -206,7 +206,8 @@ func TestURLsHaveHTTPSWhereThereIsACertificate(t *testing.T) {
 	target.Routers.Certified = []string{"*.lab.test"}
 	config := "variables.main = '${domain}'\nconfig.env = ['SITE=http://${main}/a', 'DB=http://db:80']\n" + webDomain + "host = '${main}'"
 	p := convert(t, target, oneService, config)
-	if p.Variables["SITE"] != "https://web-shop.lab.test/a" || p.Variables["DB"] != "http://db:80" || p.URLs[0] != "https://web-shop.lab.test" {
+	const want = "https://web-shop.lab.test"
+	if p.Variables["SITE"] != want+"/a" || p.Variables["DB"] != "http://db:80" || p.URLs[0] != want {
 		t.Errorf("got %v and %v", p.Variables, p.URLs)
 	}
 }

@@ -68,7 +68,8 @@ func CheckRouter(r wire.RouterReport) (wire.RouterReport, Objections) {
 // checkProblems keeps the kinds of problems that cells have. Others could raise any alert, or advise users to run any command.
 func (o *Objections) checkProblems(all []app.Problem) []app.Problem {
 	return slices.DeleteFunc(slices.Clone(all), func(p app.Problem) bool {
-		isBackgroundWork := p.Rule == "" && p.Project == "" && (p.Command == "" || p.Command == "debug-logs")
+		isKnownCommand := p.Command == "" || p.Command == "debug-logs" || app.IsProxiesCommand(p.Command)
+		isBackgroundWork := p.Rule == "" && p.Project == "" && isKnownCommand
 		isCertificate := p.Rule == app.AlertCertificate && p.Command == ""
 		if isBackgroundWork || isCertificate {
 			return false

@@ -466,14 +466,17 @@ func (c *Cluster) Get(name, path string) (status int, body string) {
 }
 
 // Get requests a path of an app from the node's router. The status is 0 if
-// there was no response.
-func (n *Node) Get(name, path string) (status int, body string) {
+// there was no response. header has names and values in turn.
+func (n *Node) Get(name, path string, header ...string) (status int, body string) {
 	req, err := http.NewRequestWithContext(n.t.Context(), http.MethodGet, "http://"+n.HTTP+path, nil)
 	if err != nil {
 		n.t.Fatal(err)
 	}
 
 	req.Host = name + "." + domain
+	for field := range slices.Chunk(header, 2) {
+		req.Header.Set(field[0], field[1])
+	}
 	resp, err := n.machine.net.client.Do(req)
 	if err != nil {
 		return 0, err.Error()

@@ -91,3 +91,32 @@ func TestACMEIsTurnedOnWhileTheClusterRuns(t *testing.T) {
 		t.Errorf("the hosts are %+v", hosts)
 	}
 }
+
+func TestOneSettingTrustsAProxyOnAllRouters(t *testing.T) {
+	clustertest.Virtual(t, testOneSettingTrustsAProxy)
+}
+
+func testOneSettingTrustsAProxy(t *testing.T) {
+	c := clustertest.New(t)
+	edge := c.AddCell("edge", "--router")
+	c.Create("web", 1, app.Spec{Access: app.AccessRules{RedirectHTTPS: true}})
+	answers := func(n *clustertest.Node, want int) func() bool {
+		return func() bool {
+			status, _ := n.Get("web", "/", "X-Forwarded-Proto", "https")
+			return status == want
+		}
+	}
+
+	c.Wait("the cell's router refuses the proxy", answers(edge, http.StatusForbidden))
+	c.Wait("the brain knows of it", func() bool { return len(must(c.Problems(t.Context()))(t)) > 0 })
+	proxy, _ := strings.CutPrefix(must(c.Problems(t.Context()))(t)[0].Command, "cluster set --proxies ")
+
+	changeSettings(t, c, api.Settings{"proxies": proxy})
+	c.Wait("the cell's router trusts it", answers(edge, http.StatusOK))
+	c.Wait("the problem has gone", func() bool { return len(must(c.Problems(t.Context()))(t)) == 0 })
+
+	c.Brain.Stop()
+	edge.Stop()
+	edge.Start()
+	c.Wait("it still does after a restart without the brain", answers(edge, http.StatusOK))
+}

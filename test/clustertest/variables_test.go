@@ -2,6 +2,7 @@ package clustertest_test
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -122,4 +123,25 @@ func TestEditorsVariablesInAnAdminsDeploy(t *testing.T) {
 	must(c.ChangeVariables(t.Context(), "shop", set))(t)
 	deployAfter(editor, unset, app.ReleaseFailed, "has removed the project's variable DIR")
 	deployAfter(c.Client, unset, app.ReleaseSucceeded, "")
+}
+
+func TestANewVariableDoesNotHideADatabase(t *testing.T) {
+	clustertest.Virtual(t, testANewVariableDoesNotHideADatabase)
+}
+
+func testANewVariableDoesNotHideADatabase(t *testing.T) {
+	c := clustertest.NewWithCell(t)
+	ctx := t.Context()
+	credentials := map[string]json.RawMessage{"uri": []byte(`"postgres://db.example.com/production"`)}
+	must(c.SetService(ctx, "db.shop", app.ServiceSpec{Credentials: credentials}))(t)
+	c.Create("web.shop", 1, app.Spec{Services: []app.ServiceBinding{{Service: "db"}}})
+
+	change := app.VariablesChange{Set: map[string]string{"DATABASE_URL": "postgres://localhost/development"}}
+	expectError(t, "a new variable", errorOf(c.ChangeVariables(ctx, "shop", change)), app.ErrConflict)
+	must(c.ChangeVariables(ctx, "blog", change))(t)
+
+	change.Force = true
+	must(c.ChangeVariables(ctx, "shop", change))(t)
+	change.Force = false
+	must(c.ChangeVariables(ctx, "shop", change))(t) // it's no longer new
 }
