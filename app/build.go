@@ -134,7 +134,7 @@ type BuilderConfig struct {
 // AdviceOnLimit says how to raise the build's limit for a resource, which is memory or disk.
 func (c BuilderConfig) AdviceOnLimit(resource string) string {
 	project := cmp.Or(c.Project, DefaultProject)
-	return fmt.Sprintf("--%s-mb of 'ltc image build', or for all builds with 'ltc project quota %s --build-%[1]s SIZE'", resource, project)
+	return fmt.Sprintf("--%s-mb for a single build, or for all with 'ltc project quota %s --build-%[1]s SIZE'", resource, project)
 }
 
 // A BuildResult is the outcome of a build.

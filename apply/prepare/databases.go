@@ -33,7 +33,7 @@ func missingDatabases(declared []compose.Database, live map[string]app.App) (mis
 			return nil, nil, &apply.Failure{
 				Kind: apply.BadInput,
 				Err:  fmt.Errorf("%s is already running, and isn't a %s database that Lattice manages", db.Name, t.Name),
-				Hint: "give the new database another name, and move the data with 'ltc service import'",
+				Hint: "give the new database another name, and move the data with 'ltc service import SERVICE FILE'",
 			}
 		case hasOtherImage:
 			notes = append(notes, fmt.Sprintf("%s keeps running %s, because a deploy never changes a database: "+
