@@ -28,14 +28,15 @@ const (
 	BuildContextPrefix = ".lattice-context-" // of directories in the source; see Build.Contexts
 	BuildSecretsDir    = "/run/secrets"      // path of Build.Secrets in the container, by ID
 	// BuildPort is the loopback port on which a build container receives the BuilderConfig and the source.
-	BuildPort       = 9
-	BuildImage      = "lattice/builder"              // bundled image that builds Dockerfiles
-	BuildResultFile = "/build.json"                  // path of the BuildResult in the container
-	BuildProgram    = "/dev/lattice/lattice-builder" // path of the Dockerfile builder in the container
-	HelperProgram   = "/dev/lattice-helper"          // in every container; runs buildpacks and copies files
-	BuildCacheLock  = "lock"                         // the file in the build cache that is locked with flock while the cache is in use
-	RegistrySocket  = "/run/lattice/registry.sock"
-	BuildHeader     = "X-Lattice-Build" // marks registry requests from a build, which are authorized only by the build's token
+	BuildPort          = 9
+	BuildImage         = "lattice/builder"              // bundled image that builds Dockerfiles
+	BuildResultFile    = "/build.json"                  // path of the BuildResult in the container
+	BuildProgram       = "/dev/lattice/lattice-builder" // path of the Dockerfile builder in the container
+	HelperProgram      = "/dev/lattice-helper"          // in every container; runs buildpacks and copies files
+	BuildpacksLauncher = "/cnb/lifecycle/launcher"      // in images from buildpacks; sets their variables, such as PATH
+	BuildCacheLock     = "lock"                         // the file in the build cache that is locked with flock while the cache is in use
+	RegistrySocket     = "/run/lattice/registry.sock"
+	BuildHeader        = "X-Lattice-Build" // marks registry requests from a build, which are authorized only by the build's token
 )
 
 // DeploySource, followed by a deploy's ID, is the Build.Source of that deploy's builds. No directory name has this prefix.

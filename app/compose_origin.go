@@ -55,7 +55,8 @@ func (a *App) JobSchedules() (all []Schedule) {
 		s.Task.App.Command = a.Command
 		s.Task.App.Args = a.Args
 		s = s.WithDefaults()
-		s.Task = s.Task.For(ProjectPrincipal(project))
+		s.Task.Owner = Owner{Project: project}
+		s.Task.Restricted = true
 		s.Job = a.Name
 		all = append(all, s)
 	}

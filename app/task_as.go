@@ -25,6 +25,10 @@ func (t Task) RunAs(a App) App {
 
 	run.Command = own.Command
 	run.Args = own.Args
+	needsLauncher := slices.Equal(a.Command, []string{BuildpacksLauncher, "--"})
+	if needsLauncher && len(own.Command) > 0 && own.Command[0] != BuildpacksLauncher {
+		run.Command = slices.Concat(a.Command, own.Command)
+	}
 	run.Dir = cmp.Or(own.Dir, a.Dir)
 	run.User = cmp.Or(own.User, a.User)
 	run.MemoryMB = cmp.Or(own.MemoryMB, a.MemoryMB)

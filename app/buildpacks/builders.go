@@ -118,7 +118,7 @@ func Builders() []Builder {
 		{"paketobuildpacks/builder-jammy-full", VendorPaketo, and(LanguageGo, LanguagePython, LanguageRuby, LanguagePHP, LanguageWeb), amd64},
 		{"paketobuildpacks/ubuntu-noble-builder", VendorPaketo, and(LanguageWeb), both},
 		{"paketobuildpacks/ubuntu-resolute-builder", VendorPaketo, and(LanguageRuby), both},
-		{"heroku/builder:24", vendorHeroku, and(LanguageGo, LanguagePython, LanguageRuby, LanguagePHP), both},
+		{HerokuBuilder, vendorHeroku, and(LanguageGo, LanguagePython, LanguageRuby, LanguagePHP), both},
 	}
 }
 
@@ -211,3 +211,6 @@ func BuildPlatforms(a app.App, cells []app.Cell) []string {
 	slices.Sort(all)
 	return slices.Compact(all)
 }
+
+// HerokuBuilder has the buildpacks that apps from Heroku expect.
+const HerokuBuilder = "heroku/builder:24"

@@ -69,7 +69,10 @@ func startExisting(ctx context.Context, e *apply.Env, steps []plan.Step, o plan.
 // existingSteps returns a no-op step for each service in the files or, without files, for each existing service.
 // Services without containers have no Want. The steps have no cycle of dependencies.
 func existingSteps(p source.ComposeProject, all []app.Status) []plan.Step {
-	all = slices.DeleteFunc(slices.Clone(all), func(s app.Status) bool { return s.App.Origin.OneOff || s.App.Instances == 0 })
+	all = slices.DeleteFunc(slices.Clone(all), func(s app.Status) bool {
+		isScheduled := len(s.App.Origin.Schedules) > 0 // it doesn't run while it's stopped
+		return s.App.Origin.OneOff || (s.App.Instances == 0 && !isScheduled)
+	})
 	var steps []plan.Step
 	if p.Files == nil {
 		for i, before := range control.WithoutCycles(len(all), func(i, j int) bool { return control.DependsOn(&all[i].App, &all[j].App) }) {

@@ -13,6 +13,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/app/buildpacks"
 	"lattice/apply"
 	"lattice/apply/compose"
 	"lattice/apply/manifest"
@@ -149,8 +150,13 @@ func (b *serviceBuilder) buildFromSource(
 		b.change(&r.Build)
 	}
 
-	if r.Inline == "" && r.DockerfilePath() == "Dockerfile" {
-		r.Build = source.RecipeOf(what.Dir).Apply(r.Build)
+	// A service is never a static site, because its directory may have env files and secrets.
+	if r.Inline == "" && r.DockerfilePath() == "Dockerfile" && source.RecipeOf(what.Dir) == source.FromBuildpacks {
+		r.Build = source.FromBuildpacks.Apply(r.Build)
+		if source.IsForHeroku(what.Dir) {
+			r.Builder = buildpacks.HerokuBuilder
+			b.info("Using the builder %s, because there is an app.json. To choose another, name it in %s.", r.Builder, source.DescriptorName)
+		}
 	}
 	if file := what.OutsideDockerfile(); file != "" && r.Inline == "" {
 		dockerfile, err := source.ReadFile(b.reader, file)

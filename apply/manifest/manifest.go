@@ -38,6 +38,8 @@ type Spec struct {
 	// service, so commands that wait treat a failure as the end of the service.
 	ImpliedRestart bool
 
+	ImpliedPorts bool // App.Ports is a default, which doesn't override ports that were set by hand
+
 	Detached bool // 'compose up' hides the service's output by default
 }
 

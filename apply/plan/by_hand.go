@@ -16,6 +16,9 @@ func (d *Deployment) mergeSettings(spec manifest.Spec, have app.App, project app
 	if spec.ImpliedRestart {
 		source.Implied = append(source.Implied, "Restart")
 	}
+	if spec.ImpliedPorts {
+		source.Implied = append(source.Implied, "Ports")
+	}
 	if limit := project.DefaultLimitMB(); spec.App.MemoryMB == 0 && limit != 0 {
 		source.App.MemoryMB = limit // as the brain would, so that it isn't a change
 		source.Implied = append(source.Implied, "MemoryMB")

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"lattice/app/buildpacks"
+	"lattice/apply/localpath"
 	"lattice/internal/safefs"
 )
 
@@ -27,4 +28,10 @@ func LanguagesIn(dir string) []buildpacks.Language {
 	top, _ := fs.Glob(os.DirFS(dir), "*") // the upload reports what can't be read
 	below, _ := fs.Glob(os.DirFS(dir), "*/*")
 	return buildpacks.DetectLanguages(slices.Values(append(top, below...)))
+}
+
+// IsForHeroku reports whether a directory has Heroku's manifest and a Procfile, and doesn't say itself how buildpacks build it.
+func IsForHeroku(dir string) bool {
+	has := func(name string) bool { return localpath.IsFile(filepath.Join(dir, name)) }
+	return has("app.json") && has(ProcfileName) && !has(DescriptorName)
 }

@@ -15,6 +15,7 @@ import (
 	"lattice/apply"
 	"lattice/apply/compose"
 	"lattice/apply/localpath"
+	"lattice/apply/manifest"
 	"lattice/apply/yaml"
 	"lattice/internal/procfile"
 )
@@ -28,18 +29,104 @@ const (
 	releaseProcess = "release" // runs once, before the others get a new version
 )
 
-// ReadProcfile returns the commands in a directory's Procfile by process type, or nil if there is no such file.
-func ReadProcfile(dir string) (map[string]string, error) {
-	path := filepath.Join(dir, ProcfileName)
-	if !localpath.IsFile(path) {
-		return nil, nil
+// ProcfileDir has a directory for each Compose file that is made from a Procfile. It's beside the checkout, so that the file gets into no
+// image, and so that a .env which the repository has for development isn't read. No checkout has a name that begins with a dot.
+const ProcfileDir = ".procfile"
+
+// IsFromProcfile reports whether a Compose project's directory, or an app.App.AppliedFrom, is in ProcfileDir.
+func IsFromProcfile(dir string) bool { return filepath.Base(filepath.Dir(dir)) == ProcfileDir }
+
+// Processes are what a directory says about its processes.
+type Processes struct {
+	File     string            // that lists them, as messages name it
+	Commands map[string]string // by process type; empty if there is no such file
+	Ignored  []int             // the numbers of the lines that are neither a process nor a comment, from 1
+}
+
+// ReadProcesses reads a directory's Procfile, or else the commands in its railway.json.
+func ReadProcesses(dir string) (Processes, error) {
+	for _, name := range []string{ProcfileName, "railway.json"} {
+		path := filepath.Join(dir, name)
+		if !localpath.IsFile(path) {
+			continue
+		}
+
+		file, err := ReadFile(nil, path)
+		if err != nil {
+			return Processes{}, err
+		}
+		if name == ProcfileName {
+			return parseProcfile(string(file.Content)), nil
+		}
+		return parseRailwayFile(file.Content), nil
+	}
+	return Processes{}, nil
+}
+
+// parseProcfile also accepts spaces around the process type.
+func parseProcfile(text string) Processes {
+	p := Processes{File: "the " + ProcfileName, Commands: map[string]string{}}
+	for i, line := range strings.Split(strings.TrimPrefix(text, "\uFEFF"), "\n") {
+		process, command, _ := strings.Cut(line, ":")
+		found := procfile.Commands(strings.TrimSpace(process) + ":" + command)
+		maps.Copy(p.Commands, found)
+		if line = strings.TrimSpace(line); len(found) == 0 && line != "" && line[0] != '#' {
+			p.Ignored = append(p.Ignored, i+1)
+		}
+	}
+	return p
+}
+
+// parseRailwayFile returns no commands unless the file has one to start the app.
+func parseRailwayFile(content []byte) Processes {
+	var file struct {
+		Deploy struct {
+			StartCommand     string
+			PreDeployCommand any // a command line, or a list of them
+		}
+	}
+	if json.Unmarshal(content, &file) != nil || strings.TrimSpace(file.Deploy.StartCommand) == "" {
+		return Processes{}
 	}
 
-	file, err := ReadFile(nil, path)
-	if err != nil {
-		return nil, err
+	commands := map[string]string{WebProcess: file.Deploy.StartCommand}
+	lines, isList := file.Deploy.PreDeployCommand.([]any)
+	if !isList {
+		lines = []any{file.Deploy.PreDeployCommand}
 	}
-	return procfile.Commands(strings.TrimPrefix(string(file.Content), "\uFEFF")), nil
+	for _, line := range lines {
+		if text, _ := line.(string); text != "" {
+			commands[releaseProcess] = strings.TrimPrefix(commands[releaseProcess]+" && "+text, " && ")
+		}
+	}
+	return Processes{File: "railway.json", Commands: commands}
+}
+
+// completeProcesses adds to the services of a Procfile what their Compose file can't say. All get the databases of the web process, whose
+// bindings are the user's. Unless the project has the variable PORT, the web process's port is only a first guess.
+func completeProcesses(specs []manifest.Spec, project string, vars app.ProjectVariables) {
+	web := slices.IndexFunc(specs, func(s manifest.Spec) bool { return len(s.App.Routes) > 0 })
+	if web < 0 {
+		return
+	}
+	_, hasPort := vars.Values["PORT"]
+	specs[web].ImpliedPorts = !hasPort
+
+	var bindings []app.ServiceBinding
+	bound := vars.Bound[app.JoinName(specs[web].App.Name, project)]
+	for _, variable := range slices.Sorted(maps.Keys(bound)) {
+		i := slices.IndexFunc(bindings, func(b app.ServiceBinding) bool { return b.Service == bound[variable] })
+		if i >= 0 {
+			bindings[i].Alias = variable
+			continue
+		}
+		bindings = append(bindings, app.ServiceBinding{Service: bound[variable], Variable: variable})
+	}
+	for i := range specs {
+		if i != web {
+			specs[i].App.Services = slices.Clone(bindings)
+		}
+	}
 }
 
 // A ProcfileApp is a directory with a Procfile, which is deployed as a Compose project.
@@ -51,7 +138,7 @@ type ProcfileApp struct {
 
 	Recipe    Recipe
 	Port      int               // the default of PORT; 0: app.DefaultPort
-	Variables []string          // of the project's bindings, which each process gets
+	Variables []string          // of bindings, for a file that becomes the user's; see completeProcesses
 	Args      []string          // the variables that the build gets
 	Secrets   map[string]string // as in app.Build
 }
@@ -108,9 +195,11 @@ func (p ProcfileApp) service(process string) map[string]any {
 		"environment": env,
 		"env_file":    []any{map[string]any{"path": ".env", "required": false}},
 	}
-	s["command"] = commandOf(p.Processes[process])
-	if p.Recipe == FromBuildpacks { // the launcher sets the variables of the buildpacks, such as PATH
-		s["entrypoint"] = []string{"/cnb/lifecycle/launcher", "--"}
+	if p.Recipe == FromBuildpacks {
+		s["entrypoint"] = []string{app.BuildpacksLauncher, "--"}
+		s["command"] = commandOf(p.Processes[process])
+	} else { // the image's entrypoint might ignore its arguments, and make every process a web server
+		s["entrypoint"] = commandOf(p.Processes[process])
 	}
 
 	if process == releaseProcess {

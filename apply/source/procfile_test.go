@@ -8,12 +8,11 @@ import (
 
 	"lattice/app"
 	"lattice/apply/compose"
-	"lattice/internal/procfile"
 )
 
 // loadProcfile returns the services of a Procfile in their order, as the loader of Compose files reads them.
 func loadProcfile(t *testing.T, p ProcfileApp, text string, variables map[string]app.Variable) ([]app.App, error) {
-	p.Processes = procfile.Commands(text)
+	p.Processes = parseProcfile(text).Commands
 	p.Dir = t.TempDir()
 	content, err := p.ComposeFile()
 	if err != nil {
@@ -45,9 +44,9 @@ func TestProcfileBecomesServices(t *testing.T) {
 		want      []string
 	}{
 		{own, nil, []string{
-			`release [] ["/bin/sh" "-c" "a && b"] map[PORT:3000] [] [] []`,
-			`web [] ["/bin/sh" "-c" "gunicorn -b :$PORT 'app:make()'"] map[PORT:3000] [3000] [web-shop] [release]`,
-			`worker [] ["celery" "-A" "app" "worker"] map[PORT:3000] [] [] [release]`,
+			`release [/bin/sh -c a && b] [] map[PORT:3000] [] [] []`,
+			`web [/bin/sh -c gunicorn -b :$PORT 'app:make()'] [] map[PORT:3000] [3000] [web-shop] [release]`,
+			`worker [celery -A app worker] [] map[PORT:3000] [] [] [release]`,
 		}},
 		{shared, secret, []string{
 			`blog-release [/cnb/lifecycle/launcher --] ["/bin/sh" "-c" "a && b"] map[KEY:a$b PORT:5000] [] [] []`,
@@ -80,15 +79,29 @@ func FuzzProcfileCommandsStayAsWritten(f *testing.F) {
 		f.Add(line)
 	}
 	f.Fuzz(func(t *testing.T, line string) {
-		written := procfile.Commands("web: " + line)
+		written := parseProcfile("web: " + line).Commands
 		apps, err := loadProcfile(t, ProcfileApp{Name: "shop", Project: "shop"}, "web: "+line, nil)
 		if err != nil || len(written) != 1 || len(apps) != 1 || strings.ToValidUTF8(line, "") != line {
 			t.Skip()
 		}
 
-		args := apps[0].Args
+		args := apps[0].Command
 		if !slices.Equal(args, strings.Fields(written["web"])) && !slices.Equal(args, []string{"/bin/sh", "-c", written["web"]}) {
 			t.Errorf("%q has become %q", line, args)
 		}
 	})
+}
+
+func TestParseProcesses(t *testing.T) {
+	for want, got := range map[string]Processes{
+		"map[release:b web:a worker:c] [4 6]": parseProcfile("\uFEFFweb: a\n  worker: c\n# x: y\n  --flag\nrelease : b\nidle:\n"),
+		"map[web:a] []":                       parseRailwayFile([]byte(`{"deploy": {"startCommand": "a"}}`)),
+		"map[release:b web:a] []":             parseRailwayFile([]byte(`{"deploy": {"startCommand": "a", "preDeployCommand": "b"}}`)),
+		"map[release:b && c web:a] []":        parseRailwayFile([]byte(`{"deploy": {"startCommand": "a", "preDeployCommand": ["b", "c"]}}`)),
+		"map[] []":                            parseRailwayFile([]byte(`{"deploy": {"preDeployCommand": "b"}}`)),
+	} {
+		if text := fmt.Sprint(got.Commands, got.Ignored); text != want {
+			t.Errorf("got %s, want %s", text, want)
+		}
+	}
 }

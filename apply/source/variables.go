@@ -102,6 +102,9 @@ func (d *Files) loadProject(ctx context.Context, dir string, files []compose.Fil
 	v.use = p.Variables
 	d.variables = append(d.variables, v)
 	d.variablesErr = cmp.Or(d.variablesErr, v.err)
+	if IsFromProcfile(dir) {
+		completeProcesses(p.Specs, v.project, app.ProjectVariables{Values: v.stored.Own, Bound: v.bound})
+	}
 	d.Warnings = append(d.Warnings, hiddenBindings(p, v.project, v.bound)...)
 	if names := v.use.Shadowed; len(names) > 0 {
 		d.Warnings = append(d.Warnings, fmt.Sprintf("your shell or env file overrides the project's value of %s; "+

@@ -69,7 +69,7 @@ func (m *Manager) WithReferenced(before, a app.App) (app.App, error) {
 				a.Name, variable, service)
 		}
 
-		service, err := m.BoundVariables(app.ProjectOf(a.Name)).Only(variable, a.Name)
+		service, err := m.candidates(app.ProjectOf(a.Name), variable).Only(variable, a.Name)
 		if err != nil {
 			return a, err
 		}
@@ -82,6 +82,22 @@ func (m *Manager) WithReferenced(before, a app.App) (app.App, error) {
 		}
 	}
 	return a, nil
+}
+
+// candidates returns the bindings from which an app can take a variable. If no app has it yet, as in the first build of a file that
+// declares its database, each database stands in for an app that is bound to it alone.
+func (m *Manager) candidates(project, variable string) app.BoundVariables {
+	bound := m.BoundVariables(project)
+	if slices.Contains(bound.Of(slices.Collect(maps.Keys(bound))), variable) {
+		return bound
+	}
+
+	for name := range m.records.All() {
+		if short, in := app.SplitName(name); in == project {
+			bound[name] = m.variablesOf(app.App{Name: name, Spec: app.Spec{Services: []app.ServiceBinding{{Service: short}}}})
+		}
+	}
+	return bound
 }
 
 // ExpandBuildArgs returns the arguments of a build task with values in place of their references. Only the builder gets the result.

@@ -54,6 +54,9 @@ type child struct {
 	progress *progress
 	checkout string
 	web      *await.PortSearch // the web app of a directory without a Compose file or app files; may be nil
+	existing []app.Status      // the apps before the deploy of such a directory
+	otherWay string            // becomes the advice if the web app is new, and fails
+	advice   string            // ends the error, unless there is better advice
 	result   result
 	final    atomic.Bool // it's too late to cancel
 }
@@ -102,7 +105,7 @@ func childMain() error {
 	if err := c.run(ctx); err != nil && c.final.Load() {
 		c.Progress.Warn("%s", errorText(err, c.checkout))
 	} else if err != nil && !errors.Is(err, errHeld) {
-		c.result.Error = errorText(err, c.checkout) + cmp.Or(refusalAdvice(err), c.variablesAdvice(err))
+		c.result.Error = errorText(err, c.checkout) + cmp.Or(refusalAdvice(err), c.variablesAdvice(err), c.advice)
 		c.result.Temporary = isTemporary(err)
 		_, c.result.Remedies = app.SplitRemedies(err)
 	}
@@ -202,6 +205,9 @@ func (c *child) run(ctx context.Context) error {
 
 	executor := execute.Executor{Env: &c.Env, Steps: c.progress, BeforePrune: commit, Rehearsals: childRehearsals{c}}
 	if _, err := executor.Run(ctx, d); err != nil {
+		if newWeb != nil && newWeb.Err != nil {
+			c.advice = c.otherWay
+		}
 		return err
 	}
 	if err := awaitPort(); err != nil {

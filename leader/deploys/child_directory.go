@@ -27,10 +27,6 @@ import (
 // errNothingToDeploy is the error for a directory that can't be built.
 var errNothingToDeploy = app.Invalid("there is nothing to deploy: " + source.AdviceOnSource)
 
-// procfileDir is where the Compose file for a Procfile is written. It's beside the checkout, so that it gets into no image, and so that
-// a .env which the repository has for development isn't read. No checkout has a name that begins with a dot.
-const procfileDir = ".procfile"
-
 // singleApp returns the unique name of the app that a directory without a Procfile becomes.
 func (c *child) singleApp() string { return app.JoinName(c.sourceName(), c.Deploy.Project) }
 
@@ -60,21 +56,27 @@ func (c *child) prepareSingleApp(ctx context.Context, dir string, pinned source.
 
 // useProcfile points src at a Compose file for the Procfile in src.Dir. It reports false if the directory is deployed as a single app.
 func (c *child) useProcfile(ctx context.Context, src *source.Source) (bool, error) {
-	processes, err := source.ReadProcfile(src.Dir)
-	if err != nil || len(processes) == 0 {
+	found, err := source.ReadProcesses(src.Dir)
+	if err != nil {
 		return false, err
 	}
-	existing, err := c.Brain.App(ctx, c.singleApp())
-	if apply.IgnoreNotFound(err) != nil {
-		return false, err
+	if c.existing, err = c.Brain.Apps(ctx); err != nil {
+		return false, fmt.Errorf("list the apps: %w", err)
+	}
+	for _, line := range found.Ignored {
+		c.Progress.Warn("line %d of the Procfile is ignored, because it isn't of the form NAME: COMMAND", line)
 	}
 
+	processes := found.Commands
+	if len(processes) == 0 {
+		return false, c.checkNoProcesses()
+	}
 	p, err := c.describeProcfile(ctx, src.Dir, processes)
 	if err != nil {
 		return false, err
 	}
-	if existing.App.Image != "" && !existing.App.Compose {
-		return false, c.warnOfProcfile(p)
+	if a := apply.LiveApps(c.existing)[c.singleApp()]; a.Image != "" && !a.Compose {
+		return false, c.warnOfProcfile(p, found.File)
 	}
 
 	content, err := p.ComposeFile()
@@ -82,11 +84,17 @@ func (c *child) useProcfile(ctx context.Context, src *source.Source) (bool, erro
 		return false, err
 	}
 	src.Repository = filepath.Dir(c.checkout)
-	src.Dir = filepath.Join(src.Repository, procfileDir, c.sourceName())
+	src.Dir = filepath.Join(src.Repository, source.ProcfileDir, c.sourceName())
 	src.ComposeFiles = []string{filepath.Join(src.Dir, "compose.yaml")}
-	src.Generated = fmt.Sprintf("the Procfile (%s), built with %s", strings.Join(slices.Sorted(maps.Keys(processes)), ", "), p.Recipe.Means())
+	src.Generated = fmt.Sprintf("%s (%s), built with %s",
+		found.File, strings.Join(slices.Sorted(maps.Keys(processes)), ", "), p.Recipe.Means())
 	if processes[source.WebProcess] != "" {
 		c.web = &await.PortSearch{App: app.JoinName(p.ServiceName(source.WebProcess), c.Deploy.Project), IsWeb: true}
+		if p.Recipe == source.FromDockerfile {
+			host := app.App{Name: c.web.App}.DefaultHost(0)
+			c.otherWay = fmt.Sprintf("\nIf %s was written for buildpacks, this compose.yaml runs the Dockerfile's own command:\n"+
+				"services: {web: {build: ., env_file: [{path: .env, required: false}], x-lattice: {routes: [%s]}}}", found.File, host)
+		}
 	}
 
 	if err := os.MkdirAll(src.Dir, 0o755); err != nil {
@@ -104,14 +112,8 @@ func (c *child) describeProcfile(ctx context.Context, dir string, processes map[
 		Recipe:    source.RecipeOf(dir),
 	}
 
-	var clients []string
-	for process := range processes {
-		clients = append(clients, app.JoinName(p.ServiceName(process), c.Deploy.Project))
-	}
-	p.Variables = c.Variables.Bound.Of(clients)
-
 	if p.Recipe == source.FromBuildpacks {
-		p.Args = apply.SortedSet(slices.AppendSeq(slices.Clone(p.Variables), maps.Keys(c.Variables.Values)))
+		p.Args = apply.SortedSet(slices.AppendSeq(c.boundVariables(p), maps.Keys(c.Variables.Values)))
 		return p, nil
 	}
 
@@ -124,9 +126,31 @@ func (c *child) describeProcfile(ctx context.Context, dir string, processes map[
 	return p, err
 }
 
+// boundVariables returns the sorted variables in which the web process, or the single app, has databases.
+func (c *child) boundVariables(p source.ProcfileApp) []string {
+	return c.Variables.Bound.Of([]string{app.JoinName(p.ServiceName(source.WebProcess), c.Deploy.Project), c.singleApp()})
+}
+
+// checkNoProcesses returns an error if the directory's last deploy had a Procfile. A single app would run beside its services.
+func (c *child) checkNoProcesses() error {
+	var services []string
+	for _, a := range apply.LiveApps(c.existing) {
+		if app.ProjectOf(a.Name) == c.Deploy.Project && a.ApplySet == c.Deploy.Name && source.IsFromProcfile(a.AppliedFrom) {
+			services = append(services, a.Name)
+		}
+	}
+	if len(services) == 0 {
+		return nil
+	}
+
+	slices.Sort(services)
+	return app.Invalid("there is no Procfile with a process any more, but its services exist: "+
+		"bring it back, add a compose.yaml, or first run 'ltc remove %s'", strings.Join(services, " "))
+}
+
 // warnOfProcfile tells the user what an existing single app doesn't get from a Procfile. Starting other processes unasked could run a
 // migration twice, or a second worker.
-func (c *child) warnOfProcfile(p source.ProcfileApp) error {
+func (c *child) warnOfProcfile(p source.ProcfileApp, file string) error {
 	unused := slices.Sorted(maps.Keys(p.Processes))
 	if p.Recipe == source.FromBuildpacks {
 		unused = slices.DeleteFunc(unused, func(process string) bool { return process == source.WebProcess })
@@ -136,12 +160,13 @@ func (c *child) warnOfProcfile(p source.ProcfileApp) error {
 	}
 
 	p.Dir = "."
+	p.Variables = c.boundVariables(p)
 	content, err := p.ComposeFile()
 	if err != nil {
 		return err
 	}
-	c.Progress.Warn("%s was created as a single app, so these lines of the Procfile aren't used: %s",
-		c.singleApp(), strings.Join(unused, ", "))
+	c.Progress.Warn("%s was created as a single app, so these processes in %s aren't used: %s",
+		c.singleApp(), file, strings.Join(unused, ", "))
 	c.Progress.Info("To use them, add this as compose.yaml, and deploy with --project %s:\n%s", p.Project, content)
 	return nil
 }
@@ -159,7 +184,10 @@ func (c *child) createsWeb(d *plan.Deployment) *plan.Step {
 // counts as added by hand, so later deploys keep it, and the user can remove it.
 func (c *child) addShortRoute(ctx context.Context, web *plan.Step) {
 	isOwnProject := c.Deploy.Name == c.Deploy.Project && c.Deploy.Project != app.DefaultProject
-	if !isOwnProject || c.Variables.Provided[provided.ForkOf] != "" {
+	hasShortRoute := func(s app.Status) bool {
+		return slices.ContainsFunc(s.App.Routes, func(r app.Route) bool { return r.Host == c.Deploy.Project })
+	}
+	if !isOwnProject || slices.ContainsFunc(c.existing, hasShortRoute) || c.Variables.Provided[provided.ForkOf] != "" {
 		return
 	}
 

@@ -122,7 +122,14 @@ func TestFilesDeclareJobs(t *testing.T) {
 				`triggers: {schedule: [%q]}}}`, word, schedule)
 		}
 
+		s.must(s.up(job("soon", "@every 10s")))
+		s.expect(15*time.Second, "[soon] soon")
+		s.must(s.RemoveApp(ctx, "report.shop", false))
+		time.Sleep(time.Minute)
+
 		s.must(s.up(job("one", "@every 5m")))
+		s.must(s.StopProject(ctx, "shop"))
+		s.must(s.StartProject(ctx, "shop"))
 		s.expect(6*time.Minute, "[one] one")
 
 		s.must(s.up(job("two", "@every 5m")))
@@ -133,7 +140,7 @@ func TestFilesDeclareJobs(t *testing.T) {
 		back := must(s.RollBackProject(ctx, app.ProjectRollback{Project: "shop"}))(t)
 		expectDeploy(t, s.Client, back, app.ReleaseSucceeded, "")
 		s.expect(5*time.Minute, "[one] one")
-		if all := must(s.Schedules(ctx))(t); len(all) != 1 || all[0].Runs != 3 {
+		if all := must(s.Schedules(ctx))(t); len(all) != 1 || len(all[0].History) != 3 {
 			t.Errorf("got the schedules %+v, want one with three runs", all)
 		}
 

@@ -42,10 +42,15 @@ func TestDocsFromHeroku(t *testing.T) {
 	if worker := h.status("worker.shop"); worker.RunningCount() != 1 {
 		t.Errorf("the worker doesn't run: %+v", worker.Instances)
 	}
+	expectText(t, h.script(dir, "mv Procfile ..; ! ltc deploy; mv ../Procfile ."), "there is no Procfile")
 
 	h.ltc("fork", "shop", "trial")
 	expectText(t, h.script(dir, "ltc deploy --project trial"), "is deployed")
 	expectText(t, h.ltc("exec", "worker.trial", "--", "sh", "-c", "echo ${DATABASE_URL#*@}"), "db.trial.")
+
+	h.script(dir, `ltc service create new postgres; ltc service import new ../latest.dump
+		ltc service bind web new; ltc service unbind web db; ltc deploy`)
+	expectText(t, h.ltc("exec", "worker.shop", "--", "sh", "-c", "echo ${DATABASE_URL#*@}"), "new.shop.")
 }
 
 // TestDirectoriesWithoutAComposeFile deploys small equivalents of what people bring.
@@ -96,6 +101,9 @@ func TestDirectoriesWithoutAComposeFile(t *testing.T) {
 				return
 			}
 
+			if name == "fixed" || name == "packed" { // the found port lasts, and commands get the buildpacks' variables
+				h.script(filepath.Join(h.dir, name), "ltc env set A=1; ltc deploy; ltc run --as web --rm -- /bin/busybox true")
+			}
 			if _, page, err := h.get(name+"."+domain, "/"); page != c.page {
 				t.Errorf("got %q and %v, want %q after:\n%s", page, err, c.page, out)
 			}
