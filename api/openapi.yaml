@@ -8211,7 +8211,7 @@ components:
           type: array
           items: {type: string}
         services:
-          description: '`services` of the project, which buildpacks find in VCAP_SERVICES.'
+          description: '`services` of the project, which buildpacks find in VCAP_SERVICES, and to which `args` can refer.'
           type: array
           items: {$ref: '#/components/schemas/ServiceBinding'}
         cloudfoundry:
@@ -8304,7 +8304,7 @@ components:
           type: array
           items: {type: string}
         services:
-          description: '`services` of the project, which buildpacks find in VCAP_SERVICES.'
+          description: '`services` of the project, which buildpacks find in VCAP_SERVICES, and to which `args` can refer.'
           type: array
           items: {$ref: '#/components/schemas/ServiceBinding'}
         cloudfoundry:

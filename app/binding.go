@@ -90,6 +90,11 @@ func (a App) ReferencedVariables() []string {
 	return vcap.Referenced(texts...)
 }
 
+// ReferencedVariables returns the sorted variables of bindings that the build's arguments refer to.
+func (b Build) ReferencedVariables() []string {
+	return vcap.Referenced(slices.Collect(maps.Values(b.Args))...)
+}
+
 // BoundVariables has the managed databases of a project's apps, by the app's unique name and then by the binding's variable. The
 // databases' names lack the project.
 type BoundVariables map[string]map[string]string
@@ -122,4 +127,17 @@ func (b BoundVariables) Of(apps []string) (variables []string) {
 	}
 	slices.Sort(variables)
 	return slices.Compact(variables)
+}
+
+// Bindings returns the bindings that give an app's databases to another app or a build, in the same variables.
+func (b BoundVariables) Bindings(name string) (all []ServiceBinding) {
+	for _, variable := range slices.Sorted(maps.Keys(b[name])) {
+		service := b[name][variable]
+		if i := slices.IndexFunc(all, func(other ServiceBinding) bool { return other.Service == service }); i >= 0 {
+			all[i].Alias = variable
+			continue
+		}
+		all = append(all, ServiceBinding{Service: service, Variable: variable})
+	}
+	return all
 }

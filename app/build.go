@@ -78,7 +78,7 @@ type Build struct {
 	Builder    string   `json:"builder,omitempty"`    // buildpack builder image; empty: build a Dockerfile
 	Buildpacks []string `json:"buildpacks,omitempty"` // ID[@VERSION] of the builder's buildpacks, in order; detected if empty
 
-	// Services of the project, which buildpacks find in VCAP_SERVICES.
+	// Services of the project, which buildpacks find in VCAP_SERVICES, and to which Args can refer.
 	Services []ServiceBinding `json:"services,omitempty"`
 
 	// CloudFoundry prepares a buildpack image for `cf push`: the app is in /home/vcap/app and can write there,
@@ -199,7 +199,7 @@ func (b Build) Validate() error {
 	if b.Builder == "" && len(b.Buildpacks) > 0 {
 		p.add("buildpacks need a builder image: set one")
 	}
-	if b.Builder == "" && len(b.Services) > 0 {
+	if b.Builder == "" && len(b.Services) > 0 && len(b.ReferencedVariables()) == 0 {
 		p.add("only buildpacks can use services: use secrets in a Dockerfile")
 	}
 	if len(b.Args) > MaxBuildArgs || len(b.Buildpacks) > MaxBuildArgs {

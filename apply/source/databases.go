@@ -9,6 +9,7 @@ import (
 	"lattice/app/vcap"
 	"lattice/apply/compose"
 	"lattice/apply/database"
+	"lattice/apply/manifest"
 )
 
 // withDeclaredDatabases returns the provided variables with those of the databases that files declare, which may not exist yet.
@@ -43,4 +44,11 @@ func hiddenBindings(p compose.Project, project string, bound app.BoundVariables)
 		}
 	}
 	return warnings
+}
+
+// bindBuild gives a build some bindings if its arguments refer to any. b may be nil.
+func bindBuild(b *manifest.Build, bindings []app.ServiceBinding) {
+	if b != nil && len(b.ReferencedVariables()) > 0 {
+		b.Services = bindings
+	}
 }

@@ -112,17 +112,9 @@ func completeProcesses(specs []manifest.Spec, project string, vars app.ProjectVa
 	_, hasPort := vars.Values["PORT"]
 	specs[web].ImpliedPorts = !hasPort
 
-	var bindings []app.ServiceBinding
-	bound := vars.Bound[app.JoinName(specs[web].App.Name, project)]
-	for _, variable := range slices.Sorted(maps.Keys(bound)) {
-		i := slices.IndexFunc(bindings, func(b app.ServiceBinding) bool { return b.Service == bound[variable] })
-		if i >= 0 {
-			bindings[i].Alias = variable
-			continue
-		}
-		bindings = append(bindings, app.ServiceBinding{Service: bound[variable], Variable: variable})
-	}
+	bindings := vars.Bound.Bindings(app.JoinName(specs[web].App.Name, project))
 	for i := range specs {
+		bindBuild(specs[i].Build, bindings)
 		if i != web {
 			specs[i].App.Services = slices.Clone(bindings)
 		}

@@ -102,6 +102,9 @@ func (d *Files) loadProject(ctx context.Context, dir string, files []compose.Fil
 	v.use = p.Variables
 	d.variables = append(d.variables, v)
 	d.variablesErr = cmp.Or(d.variablesErr, v.err)
+	for _, s := range p.Specs {
+		bindBuild(s.Build, v.bound.Bindings(app.JoinName(s.App.Name, v.project)))
+	}
 	if IsFromProcfile(dir) {
 		completeProcesses(p.Specs, v.project, app.ProjectVariables{Values: v.stored.Own, Bound: v.bound})
 	}

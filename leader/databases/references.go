@@ -101,18 +101,21 @@ func (m *Manager) candidates(project, variable string) app.BoundVariables {
 }
 
 // ExpandBuildArgs returns the arguments of a build task with values in place of their references. Only the builder gets the result.
-func (m *Manager) ExpandBuildArgs(task string, args map[string]string) (map[string]string, error) {
-	client, err := m.WithReferenced(app.App{}, app.App{Name: task, Spec: app.Spec{Env: args}})
-	if err != nil || len(client.Services) == 0 {
-		return args, err
+func (m *Manager) ExpandBuildArgs(task string, b app.Build) (map[string]string, error) {
+	if len(b.ReferencedVariables()) == 0 {
+		return b.Args, nil
+	}
+	client, err := m.WithReferenced(app.App{}, app.App{Name: task, Spec: app.Spec{Env: b.Args, Services: b.Services}})
+	if err != nil {
+		return nil, err
 	}
 	services, err := client.VCAPServices(m.lookup(app.ProjectOf(task)))
 	if err != nil {
 		return nil, err
 	}
 
-	expanded := maps.Clone(args)
-	for name, value := range args {
+	expanded := maps.Clone(b.Args)
+	for name, value := range b.Args {
 		values, err := vcap.Expand([]string{value}, services)
 		if err != nil {
 			return nil, app.Invalid("the build argument %s has no value: %v", name, err)

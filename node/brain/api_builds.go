@@ -51,7 +51,7 @@ func (s buildsAPI) UploadSource(ctx context.Context, name string, source io.Read
 	if err != nil {
 		return err
 	}
-	if order.Args, err = s.l.databases.ExpandBuildArgs(name, order.Args); err != nil {
+	if order.Args, err = s.l.databases.ExpandBuildArgs(name, order.Build); err != nil {
 		return err
 	}
 	if order.ProjectTags {

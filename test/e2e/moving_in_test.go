@@ -48,7 +48,7 @@ func TestDocsFromHeroku(t *testing.T) {
 	expectText(t, h.script(dir, "ltc deploy --project trial"), "is deployed")
 	expectText(t, h.ltc("exec", "worker.trial", "--", "sh", "-c", "echo ${DATABASE_URL#*@}"), "db.trial.")
 
-	h.script(dir, `ltc service create new postgres; ltc service import new ../latest.dump
+	h.script(dir, `export LATTICE_PROJECT=shop; ltc service create new postgres; ltc service import new ../latest.dump
 		ltc service bind web new; ltc service unbind web db; ltc deploy`)
 	expectText(t, h.ltc("exec", "worker.shop", "--", "sh", "-c", "echo ${DATABASE_URL#*@}"), "new.shop.")
 }
@@ -59,6 +59,7 @@ func TestDirectoriesWithoutAComposeFile(t *testing.T) {
 	t.Parallel()
 	h := newLab(t, "one").host("one")
 	h.up()
+	h.mirrorTutorialImages("postgres:18")
 	h.bring("box:1", boxImage(t))
 	runImage := imageFile{name: "cnb/run.toml", text: "[[images]]\nimage = \"cluster/run:1\"\n", mode: 0o644}
 	h.bring("run:1", boxImage(t))
@@ -86,6 +87,11 @@ func TestDirectoriesWithoutAComposeFile(t *testing.T) {
 			"RUN --mount=type=secret,id=token /bin/busybox cp /run/secrets/token /www/index.html\nCMD " + httpd + "8080"}, "is deployed", "hush"},
 		"packed": {map[string]string{"app.sh": "", "project.toml": descriptor, "Procfile": "web: " + packed + "\nrelease: /bin/busybox true"},
 			"built with buildpacks", "packed"},
+		"declared": {map[string]string{"Dockerfile": base + "USER 0\nARG DATABASE_URL_NAME\n" +
+			"RUN /bin/busybox printf $DATABASE_URL_NAME >/www/index.html\nCMD " + httpd + "8080",
+			"compose.yaml": "services:\n  db: {provider: {type: postgres, options: {version: 18}}}\n" +
+				"  web: {build: {context: ., args: [DATABASE_URL_NAME]}, depends_on: [db], x-lattice: {routes: ['declared:8080']}}"},
+			"Creating the postgres database", "app"},
 		"composed": {map[string]string{"app.sh": strings.ReplaceAll(packed, "$PORT", "8080"), "project.toml": descriptor,
 			"compose.yaml": "services: {web: {build: ., init: true, x-lattice: {routes: ['composed:8080']}}}"}, "is deployed", "composed"},
 	} {
