@@ -73,6 +73,23 @@ func withDescriptor(e *apply.Env, reader *safefs.Reader, r app.BuildRequest, dir
 	return r, nil
 }
 
+// withHerokusBuilder replaces buildpacks.AutoBuilder in r if the app in dir was written for Heroku, unless its project.toml
+// names a builder or buildpacks.
+func withHerokusBuilder(e *apply.Env, reader *safefs.Reader, r app.BuildRequest, dir string) (app.BuildRequest, error) {
+	if !source.IsForHeroku(dir) {
+		return r, nil
+	}
+	described, err := withDescriptor(e, reader, r, dir)
+	if err != nil || described.Builder != buildpacks.AutoBuilder || len(described.Buildpacks) > 0 {
+		return r, err
+	}
+
+	described.Builder = buildpacks.HerokuBuilder
+	e.Progress.Info("Using the builder %s, because there is an app.json. To choose another, name it in %s.",
+		described.Builder, source.DescriptorName)
+	return described, nil
+}
+
 // withBuilder replaces buildpacks.AutoBuilder in r. If r names no platform, the builder is for one of the cells.
 func withBuilder(e *apply.Env, r app.BuildRequest, dir string, cells []app.Cell) (app.BuildRequest, error) {
 	if r.Builder != buildpacks.AutoBuilder {

@@ -48,3 +48,27 @@ value = "file"
 		}
 	}
 }
+
+func TestAppsFromHerokuGetItsBuilder(t *testing.T) {
+	const heroku = "app.json Procfile requirements.txt"
+	for _, c := range []struct{ files, descriptor, want string }{
+		{heroku, "", buildpacks.HerokuBuilder},
+		{heroku, `io.buildpacks.exclude = [".git"]`, buildpacks.HerokuBuilder},
+		{heroku, `io.buildpacks.builder = "cluster/own"`, buildpacks.AutoBuilder},
+		{heroku, `io.buildpacks.group = [{id = "paketo-buildpacks/python"}]`, buildpacks.AutoBuilder},
+		{"app.json package.json", "", buildpacks.AutoBuilder},
+		{"app.json Procfile web.py", "", buildpacks.AutoBuilder},
+	} {
+		dir := t.TempDir()
+		for _, name := range append(strings.Fields(c.files), "project.toml") {
+			if err := os.WriteFile(filepath.Join(dir, name), []byte(c.descriptor), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		r := app.BuildRequest{Build: app.Build{Builder: buildpacks.AutoBuilder}}
+		if got, err := withHerokusBuilder(&apply.Env{Progress: apply.Silent{}}, nil, r, dir); err != nil || got.Builder != c.want {
+			t.Errorf("%s with %q: got %q and %v, want %q", c.files, c.descriptor, got.Builder, err, c.want)
+		}
+	}
+}

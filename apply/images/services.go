@@ -13,7 +13,6 @@ import (
 
 	"lattice/api"
 	"lattice/app"
-	"lattice/app/buildpacks"
 	"lattice/apply"
 	"lattice/apply/compose"
 	"lattice/apply/manifest"
@@ -153,9 +152,8 @@ func (b *serviceBuilder) buildFromSource(
 	// A service is never a static site, because its directory may have env files and secrets.
 	if r.Inline == "" && r.DockerfilePath() == "Dockerfile" && source.RecipeOf(what.Dir) == source.FromBuildpacks {
 		r.Build = source.FromBuildpacks.Apply(r.Build)
-		if source.IsForHeroku(what.Dir) {
-			r.Builder = buildpacks.HerokuBuilder
-			b.info("Using the builder %s, because there is an app.json. To choose another, name it in %s.", r.Builder, source.DescriptorName)
+		if r, err = withHerokusBuilder(&b.e, b.reader, r, what.Dir); err != nil {
+			return made, err
 		}
 	}
 	if file := what.OutsideDockerfile(); file != "" && r.Inline == "" {

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"lattice/app/buildpacks"
 	"lattice/apply/localpath"
@@ -30,8 +31,10 @@ func LanguagesIn(dir string) []buildpacks.Language {
 	return buildpacks.DetectLanguages(slices.Values(append(top, below...)))
 }
 
-// IsForHeroku reports whether a directory has Heroku's manifest and a Procfile, and doesn't say itself how buildpacks build it.
+// IsForHeroku reports whether a directory has Heroku's manifest and a Procfile, and a list of dependencies, without which
+// Heroku's buildpacks recognize no language.
 func IsForHeroku(dir string) bool {
 	has := func(name string) bool { return localpath.IsFile(filepath.Join(dir, name)) }
-	return has("app.json") && has(ProcfileName) && !has(DescriptorName)
+	lists := strings.Fields("Gemfile Pipfile build.gradle composer.json go.mod package.json pom.xml pyproject.toml requirements.txt")
+	return has("app.json") && has(ProcfileName) && slices.ContainsFunc(lists, has)
 }

@@ -57,7 +57,7 @@ func (c *child) prepareSingleApp(ctx context.Context, dir string, pinned source.
 // useProcfile points src at a Compose file for the Procfile in src.Dir. It reports false if the directory is deployed as a single app.
 func (c *child) useProcfile(ctx context.Context, src *source.Source) (bool, error) {
 	found, err := source.ReadProcesses(src.Dir)
-	if err != nil {
+	if err != nil || source.RecipeOf(src.Dir) == "" {
 		return false, err
 	}
 	if c.existing, err = c.Brain.Apps(ctx); err != nil {
