@@ -85,7 +85,7 @@ func (r *run) leak(string) error {
 	if err := r.recover(); err != nil {
 		return err
 	}
-	if err := r.sh("ltc create leak lattice/hello -e ALLOW_HARM=1"); err != nil {
+	if err := r.sh("ltc create leak.default lattice/hello -e ALLOW_HARM=1"); err != nil {
 		return err
 	}
 
@@ -99,7 +99,7 @@ func (r *run) leak(string) error {
 		st, err := r.api.App(r.ctx, "leak")
 		return err == nil && slices.ContainsFunc(st.Instances, func(in app.Instance) bool { return in.Ready() && !in.MemoryGrowth.At.IsZero() })
 	})
-	return errors.Join(err, r.sh("ltc remove leak"))
+	return errors.Join(err, r.sh("ltc remove leak.default"))
 }
 
 // failRequests asks for a broken page until 'ltc explain' has noticed. The alert would take another minute.
