@@ -83,7 +83,7 @@ func (r Routers) URL(a *App, route Route) string {
 func (r Routers) PrimaryURL(a *App) string { return r.URL(a, a.PrimaryRoute(r.Domain)) }
 
 // URLs returns a URL for each route of an app, with the primary URL first. It leaves out the second default route of the primary port,
-// which leads to the same place. The result is never nil.
+// which reaches the same port. The result is never nil.
 func (r Routers) URLs(s *Status) []string {
 	defaults := s.DefaultRoutes()
 	routes := s.App.Routes
@@ -133,7 +133,7 @@ func (a *App) RedirectHost(route Route, domain string) string {
 	return routers.Host(best.Host)
 }
 
-// bestRouteLike returns the best of the routes without a wildcard that lead to the same port as like, or else like. A route that doesn't
+// bestRouteLike returns the best of the routes without a wildcard that have the same port as like, or else like. A route that doesn't
 // redirect is better than one that does, and then the user's own domain is better than other hosts. Among equals, the first wins.
 func (a *App) bestRouteLike(like Route, domain string) Route {
 	candidates := slices.DeleteFunc(slices.Clone(a.Routes), func(r Route) bool {

@@ -12,7 +12,7 @@ import (
 	"lattice/apply/manifest"
 )
 
-// withDeclaredDatabases returns the provided variables with those of the databases that files declare, which may not exist yet.
+// withDeclaredDatabases returns the provided variables, plus references to the databases that files declare. These may not exist yet.
 func withDeclaredDatabases(provided map[string]string, files []compose.File) map[string]string {
 	all := maps.Collect(maps.All(provided))
 	for _, kind := range compose.ProviderTypes(files) {
