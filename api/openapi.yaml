@@ -15062,6 +15062,9 @@ components:
         conn:
           description: for `accept`.
           type: string
+        background:
+          description: '`background` is for a `exec` that doesn''t count as a use of the instance. It fails if the instance is asleep, and doesn''t restart the idle time, but an instance that is due to sleep waits for its end. Only the brain itself may set it, and only for cells that have 7.'
+          type: boolean
         sync:
           description: for `sync-volumes`.
           $ref: '#/components/schemas/VolumeSync'
@@ -16366,6 +16369,15 @@ components:
         cell:
           description: ID of the new cell.
           type: string
+    VolumePart:
+      description: |-
+        A VolumePart selects files of a volume. Cells that lack 7 always take the whole volume.
+
+        - `""`
+        - `without-archive`
+        - `only-archive`
+      type: string
+      enum: ["", without-archive, only-archive]
     VolumePolicy:
       description: A VolumePolicy is the result of all VolumeSettings that apply to a volume. The zero value is a plain directory.
       type: object
@@ -16680,6 +16692,9 @@ components:
         as_image:
           description: 'for `receive-volume`: the new volume can have snapshots.'
           type: boolean
+        part:
+          description: what is sent. Whoever makes a volume only heeds `without-archive`.
+          $ref: '#/components/schemas/VolumePart'
     VolumeUndoRequest:
       description: VolumeUndoRequest asks to put back a volume that a restore has replaced.
       type: object

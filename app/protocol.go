@@ -9,9 +9,10 @@ type PeerProtocol int
 const (
 	UnnumberedProtocol PeerProtocol = 1 // of a peer that is too old to announce a number
 	Protocol6          PeerProtocol = 6 // version 0.3.0
+	ArchiveProtocol    PeerProtocol = 7 // cells know background sessions, ArchiveDir and VolumePart
 
 	OldestProtocol  = Protocol6 // older peers are refused
-	CurrentProtocol = Protocol6
+	CurrentProtocol = ArchiveProtocol
 )
 
 // UpgradePath tells the user how to upgrade a machine that is older than OldestProtocol.

@@ -15,6 +15,10 @@ import (
 // MaxVolumes is the maximum length of App.Volumes, not counting up to MaxConfigFiles with a Grant.
 const MaxVolumes = 64
 
+// ArchiveDir is the name of the directory at the top of a database's volume that holds the files for point-in-time recovery.
+// They contain deleted and unscrubbed rows, so backups and forks leave it out. Moves, snapshots, copies and failovers keep it.
+const ArchiveDir = ".lattice-archive"
+
 // A Volume is a directory whose content outlives containers.
 type Volume struct {
 	// Source is a name, nfs://HOST[:PORT]/PATH, an absolute path, or NoVolume. With a name, each instance index gets a

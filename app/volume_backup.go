@@ -19,6 +19,30 @@ type VolumeTransfer struct {
 
 	Bytes   int64 `json:"bytes,omitempty"`    // for sessions.KindMakeRoom: the size of the volume
 	AsImage bool  `json:"as_image,omitempty"` // for sessions.KindReceiveVolume: the new volume can have snapshots
+
+	Part VolumePart `json:"part,omitempty"` // what is sent. Whoever makes a volume only heeds WithoutArchiveDir
+}
+
+// A VolumePart selects files of a volume. Cells that lack ArchiveProtocol always take the whole volume.
+type VolumePart string
+
+// The parts of a volume.
+const (
+	WholeVolume       VolumePart = ""
+	WithoutArchiveDir VolumePart = "without-archive"
+	OnlyArchiveDir    VolumePart = "only-archive"
+)
+
+// Has reports whether the part includes a file or directory. name is clean, and relative to the volume, which itself is ".".
+func (p VolumePart) Has(name string) bool {
+	top, _, _ := strings.Cut(name, "/")
+	switch p {
+	case WithoutArchiveDir:
+		return top != ArchiveDir
+	case OnlyArchiveDir:
+		return top == ArchiveDir || name == "."
+	}
+	return true
 }
 
 // A VolumeBackup is a copy, kept outside the cells, of a volume, a mounted directory or the cluster's state. A backup

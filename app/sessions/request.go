@@ -66,6 +66,11 @@ type Request struct {
 	Port       int          `json:"port,omitempty"` // 0: any free port, for KindListen only
 	ConnID     string       `json:"conn,omitempty"` // for KindAccept
 
+	// Background is for a KindExec that doesn't count as a use of the instance. It fails if the instance is asleep, and doesn't
+	// restart the idle time, but an instance that is due to sleep waits for its end. Only the brain itself may set it, and only
+	// for cells that have app.ArchiveProtocol.
+	Background bool `json:"background,omitempty"`
+
 	Sync *VolumeSync `json:"sync,omitempty"` // for KindSyncVolumes
 
 	Snapshots *SnapshotOrder `json:"snapshots,omitempty"` // for KindSnapshots
@@ -152,7 +157,7 @@ const FailedCode = 255
 // NoRoomCode is the Code of a KindMakeRoom session whose volume doesn't fit.
 const NoRoomCode = 28
 
-// ParseRequest decodes and validates a request.
+// ParseRequest decodes and validates a user's request.
 func ParseRequest(b []byte) (Request, error) {
 	var r Request
 	if len(b) > MaxRequestBytes {
@@ -160,6 +165,9 @@ func ParseRequest(b []byte) (Request, error) {
 	}
 	if err := json.Unmarshal(b, &r); err != nil {
 		return r, app.Invalid("the first frame of a session must be a JSON request: %v", err)
+	}
+	if r.Background {
+		return r, app.Invalid("only Lattice itself can open a background session: remove \"background\" from the request")
 	}
 	return r, r.Validate()
 }

@@ -35,6 +35,7 @@ func TestParseSessionRequest(t *testing.T) {
 		`{"kind":"shell","line":"a\u0000b"}`:  "!NUL",
 		`{"kind":"shell","size":{"cols":-1}}`: "!terminal",
 		`{"kind":"shell","line":"` + strings.Repeat("x", sessions.MaxRequestBytes) + `"}`: "!too large",
+		`{"kind":"exec","command":["ls"],"background":true}`:                              "!background",
 	} {
 		r, err := sessions.ParseRequest([]byte(text))
 		if says, bad := strings.CutPrefix(want, "!"); bad {

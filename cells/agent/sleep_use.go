@@ -80,9 +80,15 @@ func (in *instance) usedMeanwhile(ctx context.Context, s *lifecycle.State) strin
 
 // measureWork sends lifecycle.Worked.
 func (in *instance) measureWork(ctx context.Context, guid string, probes int) {
+	totals := in.workTotals(ctx, guid)
+	totals.Probes = probes
+	in.send(totals)
+}
+
+func (in *instance) workTotals(ctx context.Context, guid string) lifecycle.Worked {
 	rt := in.agent.cfg.Runtime
 	usage, _ := rt.Usage(context.WithoutCancel(ctx), guid) // fails if the container has ended
-	in.send(lifecycle.Worked{CPU: usage.CPU, DiskBytes: rt.DiskIO(guid), Probes: probes})
+	return lifecycle.Worked{CPU: usage.CPU, DiskBytes: rt.DiskIO(guid)}
 }
 
 // readTap reports the use of the instance until the tap is closed.

@@ -73,10 +73,14 @@ func (s *Server) runCommand(ctx context.Context, link sessions.Conn, w sessions.
 // startProcess starts the command of a session, or attaches to the main process.
 func (s *Server) startProcess(ctx context.Context, w sessions.Pending) (cells.Process, error) {
 	if w.Request.Kind != sessions.KindAttach {
-		if s.cfg.Sleepers != nil {
-			return s.cfg.Sleepers.Exec(ctx, w.GUID, buildCommand(w.Request))
+		cmd := buildCommand(w.Request)
+		switch {
+		case s.cfg.Sleepers == nil:
+			return s.cfg.Runtime.Exec(ctx, w.GUID, cmd)
+		case w.Request.Background:
+			return s.cfg.Sleepers.ExecInBackground(ctx, w.GUID, cmd)
 		}
-		return s.cfg.Runtime.Exec(ctx, w.GUID, buildCommand(w.Request))
+		return s.cfg.Sleepers.Exec(ctx, w.GUID, cmd)
 	}
 
 	p, err := s.cfg.Runtime.AttachProcess(ctx, w.GUID)

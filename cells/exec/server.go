@@ -60,6 +60,9 @@ type Sleepers interface {
 
 	// Exec is Runtime.Exec, but waits while Lattice has paused the container.
 	Exec(ctx context.Context, guid string, cmd cells.Command) (cells.Process, error)
+
+	// ExecInBackground is Exec for sessions.Request.Background, and takes the place of KeepAwake.
+	ExecInBackground(ctx context.Context, guid string, cmd cells.Command) (cells.Process, error)
 }
 
 // Config configures a Server. All fields but Sleepers are required.
@@ -160,7 +163,7 @@ func (s *Server) serve(life context.Context, w sessions.Pending) {
 }
 
 func (s *Server) handle(ctx context.Context, link sessions.Conn, w sessions.Pending) sessions.End {
-	if w.GUID != "" && s.cfg.Sleepers != nil {
+	if w.GUID != "" && s.cfg.Sleepers != nil && !w.Request.Background {
 		waking, cancel := context.WithTimeout(ctx, app.DefaultStartTimeout)
 		defer cancel()
 		done, err := s.cfg.Sleepers.KeepAwake(waking, w.GUID)

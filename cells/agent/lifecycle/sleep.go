@@ -169,6 +169,8 @@ func (m *machine) decideSleep() (state app.SleepState, keptAwakeBy string) {
 		return app.SleepIdle, "it is paused"
 	case m.runsSnapshotHooks && !m.SleepsStopped():
 		return app.SleepIdle, awakeForHooks
+	case m.backgroundSessions > 0 && !m.Asleep():
+		return app.SleepIdle, "Lattice is running a command in it"
 	}
 
 	return app.SleepAsleep, ""

@@ -165,7 +165,7 @@ const (
 // WorkInterval returns how often JobTap sends Worked while the instance is awake.
 func WorkInterval(sleepAfter time.Duration) time.Duration { return min(sleepAfter/3, 5*time.Second) }
 
-// work adds up what a container does apart from answering health checks.
+// work adds up what a container does apart from health checks and background sessions.
 type work struct {
 	last      Worked
 	probes    int       // that are running
@@ -185,13 +185,20 @@ type Worked struct {
 	Probes    int // 1 just before a health check, -1 just after the check, and 0 at the end of an interval
 }
 
-func (e Worked) apply(m *machine) {
+// countWork adds what the container has done since the last totals, unless that may have been for Lattice.
+func (m *machine) countWork(totals Worked) {
 	w := &m.sleeper.work
-	if w.probes == 0 && !w.since.IsZero() {
-		w.cpu += max(0, e.CPU-w.last.CPU)
-		w.disk += max(0, e.DiskBytes-w.last.DiskBytes) // the total drops when a process ends
+	if w.probes == 0 && m.backgroundSessions == 0 && !w.since.IsZero() {
+		w.cpu += max(0, totals.CPU-w.last.CPU)
+		w.disk += max(0, totals.DiskBytes-w.last.DiskBytes) // the total drops when a process ends
 	}
-	w.last = e
+	w.last = totals
+}
+
+func (e Worked) apply(m *machine) {
+	m.countWork(e)
+
+	w := &m.sleeper.work
 	w.probes += e.Probes
 	if e.Probes != 0 {
 		return

@@ -51,7 +51,8 @@ type State struct {
 	hasClaims bool // the instance may hold claims on volumes
 	visited   bool // somebody is copying the stopped container's files
 
-	runsSnapshotHooks bool // see SnapshotHooksBegan
+	runsSnapshotHooks  bool // see SnapshotHooksBegan
+	backgroundSessions int  // see BackgroundOpened
 }
 
 // A Cell describes the cell that runs an instance.
