@@ -75,7 +75,7 @@ type VolumeImages interface {
 	Clone(ctx context.Context, id, name, newID string, k app.VolumeKey) error
 
 	// Fork creates the volume newID as a writable snapshot inside the image of id, which may be a copy. The new volume counts as a
-	// plain directory, and outlasts everything that happens to id.
+	// plain directory, and outlasts everything that happens to id. It never has app.ArchiveDir.
 	Fork(ctx context.Context, id, name, newID string, k app.VolumeKey) error
 
 	// Dir returns the directory that containers mount, for an image or a plain volume. Dir never creates a volume.

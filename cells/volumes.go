@@ -7,12 +7,18 @@ import (
 
 	"lattice/app"
 	"lattice/internal/diskspace"
+	"lattice/internal/safefs"
 )
 
 // VolumeContent returns the directory from which files are moved into a new volume. The argument is the volume's own
 // directory, whose name ends with .ID.
 func VolumeContent(dir string) string {
 	return besideVolume(dir, ".content-")
+}
+
+// RemoveArchiveDir deletes app.ArchiveDir from the volume in dir, if it has one. It follows no link, and syncs nothing.
+func RemoveArchiveDir(dir string) error {
+	return safefs.In(dir, func(volume *safefs.Dir) error { return volume.RemoveAll(app.ArchiveDir) })
 }
 
 // Volumes manages storage that outlives containers. Methods may be called
@@ -52,9 +58,9 @@ type Volumes interface {
 	// Remove deletes a named volume and all its data. A missing volume is not an error.
 	Remove(id string) error
 
-	// Pack writes a volume, which must not change meanwhile, as an archive. progress is called with the number of bytes
-	// read so far. Unpack creates a volume from an archive, atomically and durably.
-	Pack(id string, w io.Writer, progress func(int64)) error
+	// Pack writes a part of a volume, which must not change meanwhile, as an archive. progress is called with the number of
+	// bytes read so far. Unpack creates a volume from an archive, atomically and durably.
+	Pack(id string, part app.VolumePart, w io.Writer, progress func(int64)) error
 	Unpack(ctx context.Context, t app.VolumeTransfer, r io.Reader) error
 
 	// IsSuperseded reports whether a volume with leases still has the live data that a later epoch replaces. That

@@ -24,10 +24,10 @@ func (a *Agent) SendVolume(ctx context.Context, t app.VolumeTransfer, w io.Write
 	if t.Pause { // for a backup without restic
 		a.RunSnapshotHooks(ctx, []string{t.ID}) // an archive has no room for warnings, but the log and the alert report a failure
 		return a.WhilePaused(ctx, []string{t.ID}, "a backup", 24*time.Hour, func(context.Context) error {
-			return a.cfg.Volumes.Pack(t.ID, w, progress)
+			return a.cfg.Volumes.Pack(t.ID, t.Part, w, progress)
 		})
 	}
-	return a.WhileUnused(ctx, []string{t.ID}, func() error { return a.cfg.Volumes.Pack(t.ID, w, progress) })
+	return a.WhileUnused(ctx, []string{t.ID}, func() error { return a.cfg.Volumes.Pack(t.ID, t.Part, w, progress) })
 }
 
 // WhileUnused waits until no container uses any of the volumes, and calls do. No container can claim the volumes until

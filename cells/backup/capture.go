@@ -53,6 +53,17 @@ func (s *source) String() string {
 	return "volume " + s.Key.String()
 }
 
+// leavesOut reports whether a path in the source is a volume's app.ArchiveDir, or is below it.
+func (s *source) leavesOut(path string) bool { return isVolume(s) && !app.WithoutArchiveDir.Has(path) }
+
+// excludes returns the arguments that make restic agree with leavesOut.
+func (s *source) excludes() []string {
+	if !isVolume(s) {
+		return nil
+	}
+	return []string{exclude(app.ArchiveDir)}
+}
+
 // A capture brings the sources of a backup to one moment.
 type capture struct {
 	*job
@@ -315,7 +326,9 @@ func (c *capture) beginCopy(ctx context.Context, s *source, name string) error {
 	}
 	s.mirror.Room = func(ctx context.Context, bytes int64) error { return c.cfg.Disk.Need(ctx, c.cfg.Dir, bytes) }
 
-	if s.ID == "" {
+	if isVolume(s) {
+		s.mirror.Skip = func(path string, _ fs.FileInfo) bool { return s.leavesOut(path) }
+	} else {
 		s.mirror.Skip = func(path string, info fs.FileInfo) bool {
 			if s.only == "" && !s.Fork.Wants(path) {
 				return true

@@ -59,10 +59,12 @@ func (c *capture) intoVolumes(ctx context.Context, remaining []*source) error {
 			return err
 		case !isVolume(s):
 			return adaptToFork(ctx, dir, s.BackupSource, s.only)
-		case s.files.Digest != "":
-			return cells.WriteVolumeFiles(dir, s.files)
 		}
-		return nil
+
+		if err := cells.RemoveArchiveDir(dir); err != nil || s.files.Digest == "" { // the mirror copies a link of that name
+			return err
+		}
+		return cells.WriteVolumeFiles(dir, s.files)
 	})
 }
 

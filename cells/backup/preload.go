@@ -97,7 +97,7 @@ func (c *capture) preload(ctx context.Context, s *source) error {
 type inventory struct {
 	files  []fileAtRest
 	dirs   map[string]*directory // by path, without the top
-	closed []string              // restic's arguments to leave out what containers can't read
+	closed []string              // restic's arguments to leave out app.ArchiveDir, and what containers can't read
 	busy   []string              // the same for some large files that are changing
 
 	total     int64 // bytes on the disk
@@ -124,13 +124,15 @@ func (s *source) scan(ctx context.Context) (*inventory, error) {
 	defer top.Close()
 
 	mount := mountID(top)
-	found := &inventory{dirs: map[string]*directory{}}
+	found := &inventory{dirs: map[string]*directory{}, closed: s.excludes()}
 	weight := 0 // bounds the memory as a mirror does
 	return found, s.live.Walk(func(e safefs.Entry) error {
 		weight++
 		switch {
 		case weight > mirror.MaxFiles:
 			return mirror.ErrTooManyFiles
+		case s.leavesOut(e.Path):
+			return skip(e)
 		case s.hides(e):
 			found.closed = append(found.closed[:min(len(found.closed), maxExcludes)], exclude(e.Path))
 			return skip(e)
@@ -250,7 +252,7 @@ func (s *source) bytesToCopy(ctx context.Context) (sum int64, err error) {
 		return 0, nil
 	}
 	err = s.live.Walk(func(e safefs.Entry) error {
-		if s.hides(e) || !s.Fork.Wants(e.Path) {
+		if s.hides(e) || s.leavesOut(e.Path) || !s.Fork.Wants(e.Path) {
 			return skip(e)
 		}
 		if !s.isStored(e.Path, e) {

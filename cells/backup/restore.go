@@ -47,7 +47,12 @@ func (w *Worker) Restore(ctx context.Context, session sessions.Conn, t app.Volum
 		err := w.cfg.Disk.Need(ctx, w.cfg.Dir, t.Bytes)
 		if err == nil {
 			watched, stop := j.watchDisk(ctx, t.Bytes)
-			err = w.cfg.Volumes.Create(watched, t.ID, t.Key, o.AsImage, func(dir string) error { return j.fill(watched, dir) })
+			err = w.cfg.Volumes.Create(watched, t.ID, t.Key, o.AsImage, func(dir string) error {
+				if err := j.fill(watched, dir); err != nil || t.Part != app.WithoutArchiveDir {
+					return err
+				}
+				return cells.RemoveArchiveDir(dir)
+			})
 			stop()
 		}
 		if errors.Is(err, diskspace.ErrFull) {

@@ -65,7 +65,7 @@ func (u upload) correct(ctx context.Context, s *source, first draft) (draft, err
 // eachUnread visits the copied files that restic hasn't read for a draft. It returns an errNotReused for a placeholder that
 // wasn't reused.
 func (s *source) eachUnread(ctx context.Context, d draft, visit func(safefs.Entry) error) error {
-	return eachFile(ctx, s.dir, func(e safefs.Entry) error {
+	return s.eachFile(ctx, func(e safefs.Entry) error {
 		_, placeholder := s.mirror.Placeholder(e)
 		switch how := d.files[hashPath(e.Path)]; {
 		case placeholder && how != reused:
@@ -78,10 +78,13 @@ func (s *source) eachUnread(ctx context.Context, d draft, visit func(safefs.Entr
 	})
 }
 
-// eachFile visits the regular files below a directory.
-func eachFile(ctx context.Context, dir string, visit func(safefs.Entry) error) error {
-	return safefs.In(dir, func(d *safefs.Dir) error {
+// eachFile visits the regular files that the backup of a captured source has.
+func (s *source) eachFile(ctx context.Context, visit func(safefs.Entry) error) error {
+	return safefs.In(s.dir, func(d *safefs.Dir) error {
 		return d.Walk(func(e safefs.Entry) error {
+			if s.leavesOut(e.Path) {
+				return skip(e)
+			}
 			if ctx.Err() != nil || !e.Mode().IsRegular() {
 				return context.Cause(ctx)
 			}
@@ -113,7 +116,7 @@ func (u upload) saveSnapshot(ctx context.Context, s *source) (draft, index, erro
 	previous := u.loadIndex(s)
 	inDoubt := map[mirror.Version]bool{}
 	var again []string
-	err := eachFile(ctx, s.dir, func(e safefs.Entry) error {
+	err := s.eachFile(ctx, func(e safefs.Entry) error {
 		version := mirror.VersionOf(e.Path, e)
 		if mirror.SettlesAt(e).After(s.takenAt) && len(inDoubt) < mirror.MaxFiles {
 			inDoubt[version] = true

@@ -97,7 +97,7 @@ func (c *capture) save(ctx context.Context) error {
 }
 
 func (c *capture) saveSource(ctx context.Context, s *source, n notes, u upload) error {
-	u.args = []string{"--tag=" + sessions.BackupBytesTag + strconv.FormatInt(s.bytes, 10)}
+	u.args = append(s.excludes(), "--tag="+sessions.BackupBytesTag+strconv.FormatInt(s.bytes, 10))
 	for _, tag := range s.Tags {
 		u.args = append(u.args, "--tag="+tag)
 	}
@@ -153,6 +153,9 @@ func (s *source) survey(ctx context.Context) (sparse []sparseFile, room, size in
 	byInode := map[uint64]*sparseFile{}
 	candidates := 0
 	visit := func(e safefs.Entry) error {
+		if s.leavesOut(e.Path) {
+			return skip(e)
+		}
 		if len(e.Path) > maxPath {
 			return fmt.Errorf("restic can't handle paths of more than %d bytes, such as %.100q…: rename or delete it", maxPath, e.Path)
 		}

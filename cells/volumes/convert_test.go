@@ -51,7 +51,7 @@ func TestConversionTakesTheLastWritesAndKeepsTheOldFormForADay(t *testing.T) {
 		}
 
 		var archive bytes.Buffer
-		c.must(c.Pack(dataID, &archive, func(int64) {}))
+		c.must(c.Pack(dataID, app.WholeVolume, &archive, func(int64) {}))
 		c.must(c.Unpack(t.Context(), app.VolumeTransfer{ID: "volume-copy", Key: keyOf("volume-copy")}, &archive))
 		c.expect("volume-copy", last)
 		c.must(c.Remove("volume-copy"))

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"lattice/app"
+	"lattice/cells"
 	"lattice/cells/volumes/btrfs"
 	"lattice/internal/diskspace"
 	"lattice/internal/safefs"
@@ -79,6 +80,7 @@ func (v *Volumes) Fork(ctx context.Context, id, name, newID string, k app.Volume
 	err = v.inOrder(
 		forks.Close,
 		func() error { return btrfs.Snapshot(im.dir.snapshot(im.rec.Snapshots[i]), im.dir.fork(newID), false) },
+		func() error { return cells.RemoveArchiveDir(im.dir.forkData(newID)) },
 		func() error { return safefs.SyncFS(im.dir.mount()) },
 		func() error { return v.save(im, im.rec.withFork(storedFork{newID, k})) },
 	)

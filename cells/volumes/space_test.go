@@ -219,7 +219,7 @@ func TestUnpackingToAnImageStopsAtTheReserve(t *testing.T) {
 	from.must(os.WriteFile(from.path(dataID, "big"), bytes.Repeat([]byte("x"), 1<<20), 0o600))
 	unpack := func() error {
 		var archive bytes.Buffer
-		from.must(from.Pack(dataID, &archive, func(int64) {}))
+		from.must(from.Pack(dataID, app.WholeVolume, &archive, func(int64) {}))
 		return to.Unpack(t.Context(), app.VolumeTransfer{ID: dataID, Key: keyOf(dataID), AsImage: true}, &archive)
 	}
 

@@ -21,9 +21,9 @@ import (
 // maxWindow limits the memory that an archive can make us use, in bytes.
 const maxWindow = 8 << 20
 
-// Pack writes a named volume, which must not change meanwhile, as a tar archive compressed with zstd. progress is
+// Pack writes a part of a named volume, which must not change meanwhile, as a tar archive compressed with zstd. progress is
 // called with the number of uncompressed bytes written so far.
-func (v *Volumes) Pack(id string, w io.Writer, progress func(int64)) error {
+func (v *Volumes) Pack(id string, part app.VolumePart, w io.Writer, progress func(int64)) error {
 	dir, err := v.Dir(id)
 	if err != nil {
 		return err
@@ -37,7 +37,12 @@ func (v *Volumes) Pack(id string, w io.Writer, progress func(int64)) error {
 		return err
 	}
 
-	err = safefs.In(dir, func(d *safefs.Dir) error { return tarball.WriteExact(&meter{w: z, progress: progress}, d) })
+	write := tarball.WriteExactPart
+	if part == app.OnlyArchiveDir { // the brain reads these files one by one
+		write = tarball.WritePlainPart
+	}
+
+	err = safefs.In(dir, func(d *safefs.Dir) error { return write(&meter{w: z, progress: progress}, d, part.Has) })
 	if err = errors.Join(err, z.Close()); err != nil {
 		return fmt.Errorf("read the volume: %w", err)
 	}
@@ -73,7 +78,10 @@ func (v *Volumes) Unpack(ctx context.Context, t app.VolumeTransfer, r io.Reader)
 		if err := readRecord(in, dir); err != nil {
 			return err
 		}
-		return v.unpack(ctx, dir, in)
+		if err := v.unpack(ctx, dir, in); err != nil || t.Part != app.WithoutArchiveDir {
+			return err
+		}
+		return cells.RemoveArchiveDir(dir)
 	})
 	if err != nil {
 		return fmt.Errorf("write volume %s: %w", t.Key, err)

@@ -35,10 +35,10 @@ func TestPackAndUnpack(t *testing.T) {
 
 	var archive bytes.Buffer
 	told := int64(0)
-	if err := v.Pack("aaaaaaaa", &archive, func(n int64) { told = n }); err != nil || told < 8<<20 || archive.Len() > 1<<20 {
+	if err := v.Pack("aaaaaaaa", app.WholeVolume, &archive, func(n int64) { told = n }); err != nil || told < 8<<20 || archive.Len() > 1<<20 {
 		t.Fatalf("%v, %d bytes, progress %d", err, archive.Len(), told)
 	}
-	if err := v.Pack("bbbbbbbb", io.Discard, func(int64) {}); !errors.Is(err, app.ErrNotFound) {
+	if err := v.Pack("bbbbbbbb", app.WholeVolume, io.Discard, func(int64) {}); !errors.Is(err, app.ErrNotFound) {
 		t.Errorf("a volume that isn't there: %v", err)
 	}
 

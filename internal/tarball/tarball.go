@@ -83,8 +83,23 @@ func WriteContent(w io.Writer, reader *safefs.Reader, name, without string, skip
 // sockets and devices are left out. If files change meanwhile, the copy may be inconsistent, but contains nothing from
 // outside of dir.
 func WriteExact(w io.Writer, dir *safefs.Dir) error {
-	x := writer{tw: tar.NewWriter(w), links: map[inode]string{}, skipped: func(string, string) {}, exact: true}
-	return x.directory(dir, ".", func(string, bool) (bool, bool) { return true, true })
+	return WriteExactPart(w, dir, func(string) bool { return true })
+}
+
+// WriteExactPart is WriteExact for the entries that has accepts. has gets paths relative to dir, beginning with ".", and isn't
+// asked about the content of a directory that it refuses.
+func WriteExactPart(w io.Writer, dir *safefs.Dir, has func(rel string) bool) error {
+	return writer{tw: tar.NewWriter(w), links: map[inode]string{}, exact: true}.part(dir, has)
+}
+
+// WritePlainPart is like WriteExactPart, but leaves out owners, times and attributes, and writes each hard link as a file.
+func WritePlainPart(w io.Writer, dir *safefs.Dir, has func(rel string) bool) error {
+	return writer{tw: tar.NewWriter(w), contentOnly: true}.part(dir, has)
+}
+
+func (w writer) part(dir *safefs.Dir, has func(rel string) bool) error {
+	w.skipped = func(string, string) {}
+	return w.directory(dir, ".", func(rel string, _ bool) (take, enter bool) { return has(rel), has(rel) })
 }
 
 // Copy copies the contents of src into the empty directory dst, except for sockets and devices.

@@ -40,7 +40,8 @@ func (b *Backups) archive(ctx context.Context, id string, p app.VolumeBackupPlan
 		defer release()
 	}
 
-	err = b.vc.send(ctx, v, !p.Stop, func(app.VolumeProgress) {}, func(r io.Reader) error {
+	t := app.VolumeTransfer{Pause: !p.Stop, Part: app.WithoutArchiveDir}
+	err = b.vc.send(ctx, v, t, func(app.VolumeProgress) {}, func(r io.Reader) error {
 		backup, err = b.repos.SaveArchive(ctx, backup, r)
 		return err
 	})

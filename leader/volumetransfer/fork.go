@@ -165,13 +165,15 @@ func (j *forkJob) restoreAll(ctx context.Context) error {
 
 	for _, part := range parts {
 		var directory *sessions.BackupSource
+		files := app.WithoutArchiveDir // a cell without app.ArchiveProtocol may have made the backup
 		if part.backup.Directory != "" {
 			directory = new(j.sourceOf(part))
+			files = app.WholeVolume
 		}
 
 		progress := j.meter("Restoring " + part.From.String())
 		progress(app.VolumeProgress{})
-		if err := j.receive(ctx, part.backup, part.staged(), directory, progress); err != nil {
+		if err := j.receive(ctx, part.backup, part.staged(), files, directory, progress); err != nil {
 			return fmt.Errorf("restore the backup %s: %w", part.backup.Name, err)
 		}
 	}
@@ -194,8 +196,8 @@ func (j *forkJob) gather(ctx context.Context) error {
 
 		meter := j.meter(fmt.Sprintf("Sending %s to cell %s", part.From, part.Target))
 		progress := func(p app.VolumeProgress) { meter(app.VolumeProgress{Done: p.Done, Total: part.Bytes}) }
-		err := j.vc.send(ctx, from, false, progress, func(r io.Reader) error {
-			return j.vc.receive(ctx, part.staged(), j.vc.volumes.RestoresAsImage(part.made), r)
+		err := j.vc.send(ctx, from, app.VolumeTransfer{}, progress, func(r io.Reader) error {
+			return j.vc.receive(ctx, part.staged(), app.VolumeTransfer{AsImage: j.vc.volumes.RestoresAsImage(part.made)}, r)
 		})
 		if err != nil {
 			return fmt.Errorf("send %s to cell %s: %w", part.From, part.Target, err)

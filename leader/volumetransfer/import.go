@@ -47,7 +47,7 @@ func (b *Backups) Import(ctx context.Context, r api.VolumeImport, archive io.Rea
 			repacked <- err
 		}()
 
-		err := b.vc.receive(ctx, v, b.vc.volumes.RestoresAsImage(v), packed)
+		err := b.vc.receive(ctx, v, app.VolumeTransfer{AsImage: b.vc.volumes.RestoresAsImage(v)}, packed)
 		packed.Close()
 		switch bad := <-repacked; {
 		case errors.Is(bad, errTooLarge):

@@ -68,11 +68,11 @@ func (vc Copier) checkCell(id string) error {
 	return nil
 }
 
-// send calls use with the packed content of a volume.
+// send calls use with the packed content of a volume. Of t, only Pause and Part count.
 func (vc Copier) send(
-	ctx context.Context, v app.StoredVolume, pause bool, progress func(app.VolumeProgress), use func(io.Reader) error,
+	ctx context.Context, v app.StoredVolume, t app.VolumeTransfer, progress func(app.VolumeProgress), use func(io.Reader) error,
 ) error {
-	link, err := vc.open(ctx, v, sessions.KindSendVolume, app.VolumeTransfer{Pause: pause})
+	link, err := vc.open(ctx, v, sessions.KindSendVolume, t)
 	if err != nil {
 		return err
 	}
@@ -81,9 +81,9 @@ func (vc Copier) send(
 	return use(sessions.ReadStream(progressConn{link, told}, sessions.ChanStdout))
 }
 
-// receive makes a volume on its cell from packed content.
-func (vc Copier) receive(ctx context.Context, v app.StoredVolume, asImage bool, content io.Reader) error {
-	link, err := vc.open(ctx, v, sessions.KindReceiveVolume, app.VolumeTransfer{AsImage: asImage})
+// receive makes a volume on its cell from packed content. Of t, only AsImage and Part count.
+func (vc Copier) receive(ctx context.Context, v app.StoredVolume, t app.VolumeTransfer, content io.Reader) error {
+	link, err := vc.open(ctx, v, sessions.KindReceiveVolume, t)
 	if err != nil {
 		return err
 	}

@@ -161,7 +161,8 @@ func (vc Copier) handOver(
 		moved := e.Volume
 		moved.ID = e.Replacement
 		moved.Cell = cell
-		if err := vc.send(ctx, e.Volume, false, progress, func(r io.Reader) error { return vc.receive(ctx, moved, false, r) }); err != nil {
+		receive := func(r io.Reader) error { return vc.receive(ctx, moved, app.VolumeTransfer{}, r) }
+		if err := vc.send(ctx, e.Volume, app.VolumeTransfer{}, progress, receive); err != nil {
 			return err
 		}
 		defer func() {

@@ -24,7 +24,7 @@ func (b *Backups) Restore(
 	ctx context.Context, backups []app.VolumeBackup, req api.VolumeRestoreRequest, progress func(app.VolumeProgress),
 ) (app.VolumeProgress, error) {
 	return b.restore(ctx, backups, req, func(backup app.VolumeBackup, v app.StoredVolume) error {
-		return b.receive(ctx, backup, v, nil, progress)
+		return b.receive(ctx, backup, v, app.WholeVolume, nil, progress)
 	})
 }
 
@@ -257,7 +257,8 @@ func (b *Backups) planRestore(backup app.VolumeBackup, req api.VolumeRestoreRequ
 
 // receive makes a volume on its cell. forFork is as in sessions.BackupOrder.
 func (b *Backups) receive(
-	ctx context.Context, backup app.VolumeBackup, v app.StoredVolume, forFork *sessions.BackupSource, progress func(app.VolumeProgress),
+	ctx context.Context, backup app.VolumeBackup, v app.StoredVolume, part app.VolumePart, forFork *sessions.BackupSource,
+	progress func(app.VolumeProgress),
 ) error {
 	if backup.Snapshot == "" {
 		_, archive, err := b.repos.OpenArchive(ctx, backup.Name)
@@ -265,7 +266,9 @@ func (b *Backups) receive(
 			return err
 		}
 		defer archive.Close()
-		return b.vc.receive(ctx, v, b.vc.volumes.RestoresAsImage(v), &progressReader{archive, progress, 0, backup.ArchiveBytes})
+
+		t := app.VolumeTransfer{AsImage: b.vc.volumes.RestoresAsImage(v), Part: part}
+		return b.vc.receive(ctx, v, t, &progressReader{archive, progress, 0, backup.ArchiveBytes})
 	}
 
 	access, err := b.repos.Read(ctx, backup.Project)
@@ -276,7 +279,7 @@ func (b *Backups) receive(
 
 	link, err := b.openSession(access.Context(), v.Cell, sessions.Request{
 		Kind:   sessions.KindRestore,
-		Volume: &app.VolumeTransfer{ID: v.ID, Key: v.VolumeKey, Bytes: backup.Bytes},
+		Volume: &app.VolumeTransfer{ID: v.ID, Key: v.VolumeKey, Bytes: backup.Bytes, Part: part},
 		Backup: &sessions.BackupOrder{
 			Project:  backup.Project,
 			Password: access.Password,
