@@ -138,7 +138,7 @@ var importers = map[string]string{
 	"github.com/netresearch/go-cron":        "scheduler/cron",
 	"charm.land/":                           "cli/tui",
 	"github.com/chromedp/":                  "test/e2e",
-	"filippo.io/age":                        "node/replica/backup",
+	"filippo.io/age":                        "node/replica/backup store/volumebackup",
 	"github.com/coder/websocket":            "api/client api/wsconn",
 	"github.com/tg123/go-htpasswd":          "router",
 	"github.com/trustelem/zxcvbn":           "auth",

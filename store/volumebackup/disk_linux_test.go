@@ -1,8 +1,10 @@
 package volumebackup
 
 import (
+	"bytes"
 	"errors"
 	"net/http"
+	"strconv"
 	"testing"
 
 	"lattice/app"
@@ -34,5 +36,19 @@ func TestAProjectLeavesRoomForOthers(t *testing.T) {
 
 	if _, err := s.Append(t.Context(), "shop", 1, true); !errors.Is(err, app.ErrDiskFull) {
 		t.Errorf("before a backup: got %v", err)
+	}
+}
+
+func TestWALLeavesRoomForOthers(t *testing.T) {
+	tier.Integration(t)
+	s := withPassphrase(t, Config{Location: disktest.New(t, 50)}, passphrase)
+	for i, tt := range []struct {
+		database string
+		mb       int
+		want     error
+	}{{"db.shop", 60, app.ErrDiskFull}, {"db.shop", 42, nil}, {"other.shop", 5, app.ErrDiskFull}, {"db.bank", 1, nil}} {
+		if err := s.PutWAL(t.Context(), tt.database, "h", strconv.Itoa(i), bytes.NewReader(random(tt.mb<<20))); !errors.Is(err, tt.want) {
+			t.Errorf("%+v: got %v", tt, err)
+		}
 	}
 }

@@ -147,7 +147,7 @@ type copier struct {
 	done     int64 // bytes
 }
 
-// checkTarget fails unless the new location can be written, and the passphrase opens the repositories that only it has.
+// checkTarget fails unless the new location can be written, and the passphrase opens the repositories and the WAL that only it has.
 func (c *copier) checkTarget(ctx context.Context, copies bool) error {
 	err := c.probeTarget(ctx)
 	if errors.Is(err, syscall.EROFS) {
@@ -163,8 +163,29 @@ func (c *copier) checkTarget(ctx context.Context, copies bool) error {
 	}
 
 	others = slices.DeleteFunc(others, func(r *repository) bool { return copies && c.from.keyID(r) != "" }) // see planRepository
-	return c.to.testPassphrase(ctx, others, c.from.passphrase(), "choose another location, or first make that the cluster's passphrase "+
-		"with 'ltc volume backups passphrase --change --passphrase-file FILE'")
+	const advice = "choose another location, or first make that the cluster's passphrase " +
+		"with 'ltc volume backups passphrase --change --passphrase-file FILE'"
+	if err := c.to.testPassphrase(ctx, others, c.from.passphrase(), advice); err != nil {
+		return err
+	}
+
+	theirs, err := c.to.walKeyFiles(ctx)
+	if err != nil {
+		return err
+	}
+	if copies && len(theirs) > 0 { // see planWAL
+		ours, err := c.from.walKeyFiles(ctx)
+		if err != nil {
+			return fmt.Errorf("%w; --no-copy changes the location without copying the backups", err)
+		}
+		theirs = slices.DeleteFunc(theirs, func(file string) bool { return hasKeyID(ours, file) })
+	}
+	return c.to.testWALPassphrase(ctx, theirs, c.from.passphrase(), advice)
+}
+
+// hasKeyID reports whether any of the WAL's key files is for the same identity as another file.
+func hasKeyID(keys []string, file string) bool {
+	return slices.ContainsFunc(keys, func(key string) bool { return walKeyID(key) == walKeyID(file) })
 }
 
 // probeTarget writes a file to the new location, and deletes it.
@@ -227,6 +248,10 @@ func (c *copier) plan(ctx context.Context, final bool) (p copyPlan, err error) {
 		if err := c.planRepository(ctx, &p, r, final); err != nil {
 			return p, err
 		}
+	}
+
+	if err := c.planWAL(ctx, &p, final); err != nil {
+		return p, err
 	}
 
 	archives, err := c.from.archives(ctx)
@@ -293,6 +318,36 @@ func (c *copier) planRepository(ctx context.Context, p *copyPlan, r *repository,
 	return err
 }
 
+// planWAL adds the WAL to p, with the keys first. The new location may have an earlier copy, or other WAL with the same passphrase.
+func (c *copier) planWAL(ctx context.Context, p *copyPlan, final bool) error {
+	lacking, surplus, err := c.compare(ctx, walDir, true)
+	if err != nil {
+		return err
+	}
+
+	var keys, files []entry
+	for _, e := range lacking {
+		if walKeyID(e.name) != "" {
+			keys = append(keys, e)
+		} else if _, _, _, ok := parseWALPath(strings.TrimPrefix(e.name, walDir+"/")); ok {
+			files = append(files, e)
+		}
+	}
+	p.files = slices.Concat(p.files, keys, files)
+
+	if !final || len(surplus) == 0 || !c.from.HasPassphrase() {
+		return nil
+	}
+
+	working, _, err := c.from.openWALKeys(ctx, c.from.passphrase())
+	for _, file := range surplus {
+		if slices.ContainsFunc(working, func(k walKey) bool { return walKeyID(k.file) == walKeyID(file) }) {
+			p.staleKeys = append(p.staleKeys, file)
+		}
+	}
+	return err
+}
+
 // compare returns the files in dir that the new location lacks or has with another size, and those that only it has.
 func (c *copier) compare(ctx context.Context, dir string, deep bool) (lacking []entry, surplus []string, err error) {
 	ours, err := c.from.files().list(ctx, dir, deep)
@@ -321,7 +376,7 @@ func (c *copier) compare(ctx context.Context, dir string, deep bool) (lacking []
 	return lacking, surplus, nil
 }
 
-// copyFile verifies what it copies, so that a damaged file never replaces an intact one.
+// copyFile verifies what has a checksum, so that a damaged file never replaces an intact one.
 func (c *copier) copyFile(ctx context.Context, name string) error {
 	f, size, err := c.from.files().open(ctx, name, 0, 0)
 	if err != nil {
@@ -332,6 +387,8 @@ func (c *copier) copyFile(ctx context.Context, name string) error {
 	summed := &summedReader{r: f, sum: sha256.New(), left: size}
 	if id := path.Base(name); isID(id) {
 		summed.want = id
+	} else if strings.HasPrefix(name, walDir+"/") && size > partSize {
+		size = -1 // as for an archive
 	} else if archive, _ := strings.CutSuffix(strings.TrimSuffix(name, manifestSuffix), archiveSuffix); archive != name {
 		b, err := c.from.manifest(ctx, archive)
 		if err != nil {
@@ -343,9 +400,11 @@ func (c *copier) copyFile(ctx context.Context, name string) error {
 		}
 	}
 
-	var content io.Reader = summed
+	source := &strictReader{r: summed}
+	var content io.Reader = source
 	if dir, ok := c.to.files().(directory); ok {
 		content = c.from.cfg.Disk.Reader(ctx, content, string(dir))
 	}
-	return c.to.files().put(ctx, name, content, size)
+	err = c.to.files().put(ctx, name, content, size)
+	return cmp.Or(source.err, err)
 }

@@ -13,8 +13,8 @@ import (
 	"lattice/internal/table"
 )
 
-// SetPassphrase sets the passphrase. If the location has repositories already, the passphrase must open these
-// repositories; otherwise the error is app.ErrInvalid.
+// SetPassphrase sets the passphrase. If the location has repositories already, or else WAL, the passphrase must open
+// them; otherwise the error is app.ErrInvalid.
 func (s *Store) SetPassphrase(ctx context.Context, passphrase string) error {
 	if err := app.CheckBackupPassphrase(passphrase); err != nil {
 		return err
@@ -37,7 +37,7 @@ func (s *Store) SetPassphrase(ctx context.Context, passphrase string) error {
 
 		row, _ := s.records.Get(passphraseRow)
 		if row.Retired == passphrase {
-			if err := s.testPassphrase(ctx, all, row.Password, ""); !errors.Is(err, app.ErrInvalid) {
+			if err := s.testAtLocation(ctx, all, row.Password, ""); !errors.Is(err, app.ErrInvalid) {
 				if err != nil {
 					return err
 				}
@@ -45,7 +45,7 @@ func (s *Store) SetPassphrase(ctx context.Context, passphrase string) error {
 			}
 			row.Retired = "" // the store was restored from the middle of a change
 		}
-		if err := s.testPassphrase(ctx, all, passphrase, "give that one, or add --change to replace it"); err != nil {
+		if err := s.testAtLocation(ctx, all, passphrase, "give that one, or add --change to replace it"); err != nil {
 			return err
 		}
 		row.Password = passphrase
@@ -77,6 +77,20 @@ func RecordPassphrase(records table.Store, passphrase string) error {
 	return records.Write(b)
 }
 
+// testAtLocation is testPassphrase for all the repositories of the location. If there are none, it asks the WAL instead, which
+// otherwise must not stand in the way of a restore.
+func (s *Store) testAtLocation(ctx context.Context, all []*repository, passphrase, advice string) error {
+	if len(all) > 0 {
+		return s.testPassphrase(ctx, all, passphrase, advice)
+	}
+
+	keys, err := s.walKeyFiles(ctx)
+	if err != nil {
+		return err
+	}
+	return s.testWALPassphrase(ctx, keys, passphrase, advice)
+}
+
 // testPassphrase returns an app.ErrInvalid with advice unless a passphrase opens the first few repositories.
 func (s *Store) testPassphrase(ctx context.Context, all []*repository, passphrase, advice string) error {
 	for _, r := range all[:min(len(all), 5)] { // each takes half a second
@@ -104,8 +118,8 @@ func (s *Store) opens(ctx context.Context, r *repository, key, passphrase string
 	return err == nil, err
 }
 
-// ChangePassphrase gives all repositories at the location a new passphrase. It adds the new keys, stores the passphrase, and
-// only then deletes the old keys, so the stored passphrase opens all backups at any moment. If it fails, Watch deletes the
+// ChangePassphrase gives all repositories and the WAL at the location a new passphrase. It adds the new keys, stores the passphrase,
+// and only then deletes the old keys, so the stored passphrase opens all backups at any moment. If it fails, Watch deletes the
 // keys of the other one. progress counts steps, of which each repository has two.
 func (s *Store) ChangePassphrase(ctx context.Context, passphrase string, progress func(done, total int64)) error {
 	if err := app.CheckBackupPassphrase(passphrase); err != nil {
@@ -153,7 +167,7 @@ func (s *Store) addKeys(ctx context.Context, passphrase string, progress func(do
 	}
 
 	old := s.passphrase()
-	if err := s.testPassphrase(ctx, all, old, "give that one first, without --change"); err != nil {
+	if err := s.testAtLocation(ctx, all, old, "give that one first, without --change"); err != nil {
 		return err
 	}
 	began := time.Now().UTC()
@@ -161,6 +175,10 @@ func (s *Store) addKeys(ctx context.Context, passphrase string, progress func(do
 		return err
 	}
 
+	// The WAL gets its key first and loses it last, so a passphrase that opens any repository also opens the WAL.
+	if err := s.addWALKeys(ctx, passphrase); err != nil {
+		return err
+	}
 	for i, r := range all {
 		progress(int64(i), int64(len(all)))
 		if err := s.addKey(ctx, r, passphrase); err != nil {
@@ -209,6 +227,10 @@ func (s *Store) deleteRetiredKeys(ctx context.Context, progress func(done, total
 			return fmt.Errorf("delete the key of an unused passphrase from %s: %w", s.place(r), err)
 		}
 	}
+	if err := s.deleteWALKeys(ctx, row.Retired); err != nil {
+		return fmt.Errorf("delete the key of an unused passphrase from %s: %w", s.walPlace(), err)
+	}
+
 	row.Retired = ""
 	return s.records.Put(passphraseRow, row)
 }

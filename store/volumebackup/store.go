@@ -3,7 +3,8 @@
 // restic reaches a repository through an Access on every machine, so only this package has the storage's credentials.
 //
 // The repositories are the source of truth about which backups exist: a snapshot's tags describe the backup. There may
-// also be archives, which need neither restic nor a passphrase.
+// also be archives, which need neither restic nor a passphrase. The databases' files for point-in-time recovery are in
+// wal; see Store.PutWAL.
 //
 // Begin with Store.Append.
 package volumebackup
@@ -23,6 +24,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"filippo.io/age"
 	"golang.org/x/sync/semaphore"
 
 	"lattice/app"
@@ -63,6 +65,9 @@ type Store struct {
 	setup   ratelimit.Slots[string] // by row: held while its key is made; see also changeSlot
 
 	changingPassphrase atomic.Bool
+
+	walProjects sync.Map                          // see walWriters
+	openedKeys  map[openedKey]*age.X25519Identity // nil for a failure; see scryptSlot
 
 	mu       sync.Mutex // guards the fields below, and the fields of repositories
 	repos    map[string]*repository
@@ -113,6 +118,7 @@ func Open(cfg Config, records table.Store) (*Store, error) {
 
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	s := &Store{cfg: cfg, inUse: semaphore.NewWeighted(exclusive), repos: map[string]*repository{}}
+	s.openedKeys = map[openedKey]*age.X25519Identity{}
 	s.at.Store(at)
 	s.setup.PerKey = 1
 	s.records, err = table.Open[record](records, recordKind)
