@@ -117,7 +117,9 @@ func TestCanDump(t *testing.T) {
 		{"postgres", "18", "18", true},
 		{"postgres", "17", "18", false},
 		{"postgres", "18", "", false},
-		{"mariadb", "11.8", "11.4", false},
+		{"mariadb", "10.11", "10.6", true},
+		{"mariadb", "10.6", "10.11", false},
+		{"redis", "8.8", "8.6", false},
 	} {
 		template, _ := Find(c.template)
 		if got := template.CanDump(c.next, c.old); got != c.want {

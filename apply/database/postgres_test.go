@@ -52,6 +52,14 @@ var rewrites = []struct{ dump, want, message string }{
 	{"\ufeffCOPY a\nFROM stdin;\nDROP ROLE it's;\n\\.", "COPY a\nFROM stdin;\nDROP ROLE it's;\n\\.", ""},
 	{"COPY a FROM stdin;\n1", "", "cut off"},
 	{"SELECT $a$ $$;", "", "cut off"},
+	{"  \\connect app\n\\set ON_ERROR_STOP off\n\\echo a \\\\ \\c app\nSELECT 1; -- \\q", "\n\n\nSELECT 1; -- \\q", ""},
+	{"SELECT 1; \\c app\nDELETE FROM a;", "", `Line 1 has psql's command \c,`},
+	{"CREATE TABLE a ();\n\\q", "", `Line 2 has psql's command \q,`},
+	{"\\copy a FROM 'a.csv'", "", `command \copy,`},
+	{"\\restrict key\nSELECT 'DROP DATABASE app'\n\\gexec", "", `Line 3 has psql's command \gexec,`},
+	{"CREATE TABLE a (); BEGIN; ROLLBACK;", "", "without committing"},
+	{"SAVEPOINT a; ROLLBACK TO a;", "SAVEPOINT a; ROLLBACK TO a;", ""},
+	{"CREATE PROCEDURAL LANGUAGE plpgsql;", "", ""},
 }
 
 func TestRewrite(t *testing.T) {

@@ -46,6 +46,7 @@ type Template struct {
 
 	HasSchema          bool `json:"has_schema"`           // an upgrade can try that first
 	DumpsOlderVersions bool `json:"dumps_older_versions"` // its tool writes their schemas as its own version needs them
+	PrintsOwnSchema    bool `json:"prints_own_schema"`    // that tool can only log in while the server has the LocalOnly arguments
 
 	CertificateVariable string `json:"certificate_variable"` // gets the server's certificate and key, if it needs them
 

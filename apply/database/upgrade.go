@@ -45,9 +45,16 @@ func TrialTask(name string, a app.App, command []string) app.Task {
 
 // CanDump reports whether the tool of the major version next should dump a server of the version old.
 func (t *Template) CanDump(next, old string) bool {
-	newer, _ := strconv.ParseFloat(next, 64)
-	older, err := strconv.ParseFloat(old, 64)
-	return t.DumpsOlderVersions && err == nil && newer >= older
+	return t.DumpsOlderVersions && old != "" && slices.Compare(numbersOf(next), numbersOf(old)) >= 0
+}
+
+// numbersOf returns the parts of a major version, such as 10.11.
+func numbersOf(major string) (numbers []int) {
+	for part := range strings.SplitSeq(major, ".") {
+		n, _ := strconv.Atoi(part) // the templates' patterns only match digits
+		numbers = append(numbers, n)
+	}
+	return numbers
 }
 
 // StartArgs returns the arguments that a new server needs to load the data of s.
@@ -59,6 +66,9 @@ func (s *Server) StartArgs(ctx context.Context) ([]string, error) {
 
 // TrySchema loads the schema of s into the server of a TrialTask. tool is as for Export.
 func (s *Server) TrySchema(ctx context.Context, trial, tool *Server) error {
+	if s.Template.PrintsOwnSchema {
+		tool = nil
+	}
 	return s.pipe(ctx, tool, "print_schema", func(schema io.Reader) error {
 		return trial.run(ctx, trial.request("try_schema", trialFiles), schema, io.Discard)
 	})
@@ -69,6 +79,8 @@ func (s *Server) Export(ctx context.Context, dir string, tool *Server) error {
 	if tool == nil {
 		return s.run(ctx, s.request("export_to", dir, "unload"), nil, io.Discard)
 	}
+
+	tool.Note = s.Note
 	return s.pipe(ctx, tool, "print_all", func(dump io.Reader) error {
 		return s.run(ctx, s.request("export_to", dir, "receive_all"), dump, io.Discard)
 	})

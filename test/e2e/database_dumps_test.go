@@ -3,7 +3,9 @@ package e2e
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+	"time"
 
 	"lattice/test/tier"
 )
@@ -28,8 +30,10 @@ func TestDatabaseDumps(t *testing.T) {
 			u.pushDatabase(e.server, e.image)
 			u.sh("ltc service create db %s", e.name)
 
+			u.killImport()
 			if e.name == "mariadb" {
 				u.importFromMySQL()
+				u.importFromOtherTools()
 				return
 			}
 			u.importWithEachOption()
@@ -47,6 +51,32 @@ func (u databaseUser) importFromMySQL() {
 	u.send("db", "ALTER DATABASE app COLLATE utf8mb4_bin")
 	u.sh("ltc service dump db own.sql; ltc service import db mysql.sql; ltc service import db own.sql")
 	has(u.t, u.send("db", "SELECT @@collation_database"), "utf8mb4_bin")
+}
+
+// killImport requires that nothing stays of an import that had no chance to clean up.
+func (u databaseUser) killImport() {
+	sleep := map[string]string{"postgres": "pg_sleep", "mariadb": "sleep"}[u.engine.name]
+	list := map[string]string{"postgres": "SELECT datname FROM pg_database;", "mariadb": "SHOW DATABASES;"}[u.engine.name]
+	u.sh(`echo 'CREATE TABLE slow (id int); SELECT %s(999);' >slow
+		{ ! ltc service import db slow; } &
+		ltc exec db -- sh -c 'cd /tmp/; until [ -e lattice-import/errors ]; do sleep 0.1; done; set -- */owner.*; kill -9 -${1#*.}' </dev/null
+		wait $!`, sleep)
+
+	eventually(u.t, time.Minute, "the dump and its database are gone", func() string {
+		left := u.sh("ltc exec db -- find /tmp -name input </dev/null") + u.send("db", list)
+		return either(!strings.Contains(left, "input") && !strings.Contains(left, "lattice_import"), left)
+	})
+	u.sh("until ltc service prune db --yes 2>out; do grep 'still running' out; done")
+}
+
+func (u databaseUser) importFromOtherTools() {
+	has(u.t, u.sh("ltc service import db script.sql"), "name the database shop")
+	has(u.t, u.send("db", "SELECT text FROM notes"), `first\ndrop schema old;\nuse shop;`)
+
+	u.sh("sed '/^COMMIT/,$d' phpmyadmin.sql >cut")
+	u.isRefused("ltc service import db cut", "cut off")
+	u.sh("ltc service import db phpmyadmin.sql")
+	has(u.t, u.send("db", "SELECT name FROM guests"), "Ann")
 }
 
 const inspectHardSchema = `SELECT * FROM people; TABLE names; SELECT pinned(), atomic(1), lo_get(4242);

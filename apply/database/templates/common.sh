@@ -56,8 +56,8 @@ started_at() { sed -E 's/.*\) [^Z] ([^ ]* ){18}([0-9]*).*/\2/' "/proc/$1/stat" 2
 # register announces this process to other imports. Not every image has flock.
 register() { started_at $$ >"$(scratch)/lattice-import.$$"; }
 
-# begin_import admits one import at a time, and gives it the empty directory $work.
-begin_import() {
+# take_turn admits one import at a time, and removes what earlier ones have left.
+take_turn() {
 	register
 	for lock in "$(scratch)"/lattice-import.*; do
 		pid=${lock##*.}
@@ -68,11 +68,30 @@ begin_import() {
 
 	work=$(scratch)/lattice-import
 	export work
-	discard
 	rm -rf "$work"
+	discard
+}
+
+# begin_import gives an import the empty directory $work.
+begin_import() {
+	take_turn
 	mkdir -m 700 "$work"
+	touch "$work/owner.$$"
+	# shellcheck disable=SC2016
+	setsid sh -c 'eval "$LATTICE_SCRIPT"' sh sweep_after $$ "$(started_at $$)" </dev/null >/dev/null 2>&1 &
+	sweeper=$!
 	trap end_import EXIT
 	trap 'exit 1' HUP INT TERM PIPE
+}
+
+# sweep_after cleans up if the import with the process $1, which started at $2, is killed. Its parent may then be the server, and
+# PostgreSQL restarts after any child has failed.
+sweep_after() {
+	trap 'exit 0' EXIT HUP INT TERM
+	while [ -e "$work/owner.$1" ]; do
+		sleep 0.2
+		[ "$(started_at "$1")" = "$2" ] || [ -e "$work/switching" ] || [ ! -e "$work/owner.$1" ] || take_turn
+	done
 }
 
 end_import() {
@@ -80,6 +99,7 @@ end_import() {
 	[ -e "$work/switching" ] || {
 		rm -rf "$work"
 		discard
+		wait "$sweeper" || true
 	}
 }
 

@@ -1,8 +1,8 @@
-# shellcheck shell=sh disable=SC2154,SC2016
+# shellcheck shell=sh disable=SC2154,SC2016,SC2086
 # MariaDB's commands; see common.sh.
 
 connect() {
-	user=root
+	user=root remote=
 	MYSQL_PWD=$(setting MARIADB_ROOT_PASSWORD MYSQL_ROOT_PASSWORD)
 	export MYSQL_PWD
 	unset MYSQL_HOST MARIADB_HOST # a shared env_file may have them for the app
@@ -14,9 +14,11 @@ connect() {
 	case $database in *[\`\'\\]* | -*) die "The database's name can't contain quotes or backslashes, or begin with a hyphen." ;; esac
 }
 
-sql() { mariadb -u "$user" --batch --raw --skip-column-names --default-character-set=utf8mb4 --max-allowed-packet=1G "$@"; }
+sql() { mariadb $remote -u "$user" --batch --raw --skip-column-names --default-character-set=utf8mb4 --max-allowed-packet=1G "$@"; }
 
-dump_with() { mariadb-dump -u "$user" --single-transaction --routines --events --hex-blob --max-allowed-packet=1G "$@"; }
+dump_tool() { mariadb-dump $remote -u "$user" "$@"; }
+
+dump_with() { dump_tool --single-transaction --routines --events --hex-blob --max-allowed-packet=1G "$@"; }
 
 own_databases="FROM information_schema.schemata
 	WHERE schema_name NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema', 'lattice_import')"
@@ -55,8 +57,8 @@ discard() {
 # restore fills a new database as a user who can reach no other, and then exchanges all tables in one statement.
 restore() {
 	need_database
-	! is_cut_off '^-- (MariaDB|MySQL) dump' '^-- Dump completed' || die "The dump is cut off: its last line is missing."
-	[ "$(grep -aE "^$use" "$work/input" | sort -u | wc -l)" -le 1 ] || die "The dump has several databases. Dump and import one at a time."
+	! lacks_end || die "The dump is cut off: its last line is missing."
+	[ "$(grep -aoE "^$use" "$work/input" | sed -E 's/^... +|`//g' | sort -u | wc -l)" -le 1 ] || die "The dump has several databases. Dump and import one at a time."
 
 	sql -e 'DO 1' "$database" 2>/dev/null || note_new
 	sql -e "CREATE DATABASE IF NOT EXISTS \`$database\`"
@@ -68,8 +70,8 @@ restore() {
 		CREATE USER lattice_import@localhost IDENTIFIED BY '$password';
 		GRANT ALL ON \`lattice\\_import\`.* TO lattice_import@localhost;
 	EOF
-	within_room env LC_ALL=C sed -i -E -f "$work/collations" -e "$for_the_server" -e "$generated_not_null" \
-		-e "$any_database" -e "$any_sequence" -e "$any_definer" "$work/input"
+	within_room env LC_ALL=C sed -i -E -f "$work/collations" -e "$own_database" -e "$for_the_server" \
+		-e "$generated_not_null" -e "$any_database" -e "$any_sequence" -e "$any_definer" "$work/input"
 	within_room run_dump
 	[ -n "$(renames lattice_import x)" ] || grep -aq '^-- Dump completed' "$work/input" || die "The dump has no tables."
 
@@ -84,7 +86,29 @@ restore() {
 	cat "$work/notes" >&2
 }
 
-use='USE (`.*`|[^ ]*);'
+# Without its comments, a dump from mysqldump or phpMyAdmin still ends by restoring the settings that it has saved at its start.
+lacks_end() {
+	[ "$(count_lines '-- (MariaDB|MySQL) dump [0-9]')" -gt "$(count_lines '-- Dump completed')" ] ||
+		[ "$(count_lines '/.!40101 SET @OLD_COLLATION_CONNECTION=')" -gt "$(count_lines '/.!40101 SET COLLATION_CONNECTION=@OLD_')" ]
+}
+
+count_lines() { LC_ALL=C grep -acE "^$1" "$work/input" || true; }
+
+use='(USE|use) +(`[^`]*`|[^ ]*);'
+
+# Other tools and people have more ways to begin with a database. After the first table, such a line could be part of a string.
+own_database='1,/^ *(CREATE TABLE|create table|INSERT|insert) /{
+	/^(CREATE|DROP|create|drop) +(DATABASE|SCHEMA|database|schema) /{
+		:rest
+		/;/!{
+			s/.*//
+			n
+			b rest
+		}
+		s/^[^;]*; *//
+	}
+	s/^'$use'//
+}'
 
 # This empties the lines that are for a whole server, for its replicas, or for a newer client. Errors keep their line numbers.
 for_the_server='/^SET @@GLOBAL.GTID_PURGED=/{
@@ -96,7 +120,7 @@ for_the_server='/^SET @@GLOBAL.GTID_PURGED=/{
 	}
 	s/.*//
 }
-s/^('$use'|CREATE DATABASE |\/\*!40000 DROP DATABASE |LOCK TABLES [^ ]* WRITE;|\/\*M?!999999).*//
+s/^(USE (`.*`|[^ ]*);|CREATE DATABASE |\/\*!40000 DROP DATABASE |LOCK TABLES [^ ]* WRITE;|\/\*M?!999999).*//
 s/^(SET @@SESSION.SQL_LOG_BIN|SET GLOBAL gtid_slave_pos|CHANGE (MASTER|REPLICATION SOURCE) TO |(START|STOP) (SLAVE|REPLICA);).*//'
 
 any_definer='/^(\/\*!|CREATE )/s/DEFINER=(`[^`]*`|[^ @]*)@(`[^`]*`|[^ *]*)/DEFINER=CURRENT_USER/'
@@ -110,6 +134,9 @@ describe_differences() {
 	! definitions | grep -aqE '^(SET @@GLOBAL.GTID_PURGED|SET GLOBAL gtid_slave_pos|CHANGE (MASTER|REPLICATION SOURCE) TO )' ||
 		echo "note: the dump's position for replication was left out."
 
+	! names_other_database ||
+		echo "warning: views, triggers or routines seem to name the database $former, which is called $database here, so they may fail."
+
 	is_new_mysql || return 0
 	columns_with '^  (`[^`]*`|[^ ]*) (point|linestring|polygon|multi[a-z]*|geom[a-z]*)[ ,]' \
 		"in geographic systems such as SRID 4326, MySQL has the latitude first, but MariaDB the longitude, so ST_X and ST_Y are exchanged"
@@ -117,6 +144,13 @@ describe_differences() {
 	columns_with '!80023 INVISIBLE' "invisible columns have become visible"
 	columns_with '[)] (STORED|VIRTUAL) NOT NULL' "generated columns have lost their NOT NULL"
 	columns_with '!80016 NOT ENFORCED' "MariaDB enforces all checks"
+}
+
+# names_other_database sets $former to the dump's name for its database, and succeeds if its code relies on that.
+names_other_database() {
+	former=$(LC_ALL=C sed -nE 's/^(-- Host: .* Database:|USE|use) +`?([A-Za-z0-9_-]+)`?;?.?$/\2/p; 100q' "$work/input" | head -n 1)
+	[ "${former:-$database}" != "$database" ] || return 1
+	definitions | LC_ALL=C grep -avE '^(--|  `)' | LC_ALL=C grep -aqE "[ (\`]$former\`?[.]"
 }
 
 # Only MySQL 8 and later write these.
@@ -162,8 +196,11 @@ wanted_collation() {
 
 run_dump() {
 	MYSQL_PWD=$password mariadb -u lattice_import --binary-mode --max-allowed-packet=1G --default-character-set=utf8mb4 lattice_import \
-		<"$work/input" >/dev/null 2>"$work/errors" ||
-		die "$(grep -a '^ERROR' "$work/errors" || tail -n 1 "$work/errors")" # the rest quotes the statement, with all its rows
+		<"$work/input" >/dev/null 2>"$work/errors" && return
+
+	grep -a '^ERROR' "$work/errors" >&2 || tail -n 1 "$work/errors" >&2 # the rest quotes the statement, with all its rows
+	! grep -aqE '^ERROR (1044|1142) ' "$work/errors" || die "An import can't reach any database by its name. Take the name out of that statement."
+	exit 1
 }
 
 revert() {
@@ -278,26 +315,34 @@ is_ready() { mariadb-admin -h 127.0.0.1 ping >/dev/null 2>&1; }
 
 load_schema() { sql --binary-mode <all >/dev/null; }
 
-unload() {
+unload() { print_all >all; }
+
+# print_all prints the users twice: views need their definers, and grants need their tables.
+print_all() {
 	need_root
-	sql -e "SET GLOBAL event_scheduler = OFF; SELECT schema_name $own_databases AND schema_name NOT RLIKE '$kept_pattern'" >arguments
-	sql -e "SELECT concat('--ignore-table-data=', table_schema, '.', table_name) $with_floats" >>arguments
+	[ -z "${LATTICE_SOURCE_PORT:-}" ] || remote="-h 127.0.0.1 -P $LATTICE_SOURCE_PORT --skip-ssl-verify-server-cert"
+	arguments=$(sql -e "SET GLOBAL event_scheduler = OFF; SELECT schema_name $own_databases AND schema_name NOT RLIKE '$kept_pattern';
+		SELECT concat('--ignore-table-data=', table_schema, '.', table_name) $with_floats")
 	set --
 	while read -r name; do
 		set -- "$@" "$name"
-	done <arguments
+	done <<-EOF
+		$arguments
+	EOF
 
+	users=$(dump_tool --system=users --insert-ignore)
+	printf '%s\n' "$users" | grep -a '^CREATE USER'
 	# shellcheck disable=SC2046
-	dump_with $(history_option) --skip-triggers --skip-add-locks --add-drop-database --databases "$@" >data.sql
-	dump_exactly >>data.sql
+	dump_with $(history_option) --skip-triggers --skip-add-locks --add-drop-database --databases "$@"
+	dump_exactly
 	sql >&2 <<-EOF
 		SELECT concat('warning: these FLOAT columns are rounded to 6 digits: ', group_concat(table_name, '.', column_name LIMIT 5))
 		FROM information_schema.columns JOIN information_schema.tables USING (table_schema, table_name)
 		WHERE data_type = 'float' AND (table_type = 'SYSTEM VERSIONED' OR table_schema RLIKE '[.]')
 		AND table_schema NOT RLIKE '$kept_pattern' HAVING count(*)
 	EOF
-	mariadb-dump -u root --single-transaction --no-data --no-create-info --no-create-db --databases "$@" >triggers.sql
-	mariadb-dump -u root --system=users --insert-ignore >users.sql
+	dump_tool --single-transaction --no-data --no-create-info --no-create-db --databases "$@"
+	printf '%s\n' 'USE mysql;' "$users"
 }
 
 with_floats="FROM information_schema.columns JOIN information_schema.tables USING (table_schema, table_name)
@@ -308,7 +353,7 @@ with_floats="FROM information_schema.columns JOIN information_schema.tables USIN
 dump_exactly() {
 	table="$(quoted table_schema), '.', $(quoted table_name)"
 	column=$(quoted column_name)
-	sql >queries <<-EOF
+	queries=$(sql <<-EOF
 		SET GLOBAL max_allowed_packet = 1073741824, SESSION group_concat_max_len = 100000000;
 		SELECT concat('SELECT concat(',
 			quote(concat('INSERT INTO ', $table, ' (', group_concat($column ORDER BY ordinal_position), ') VALUES (')), ', ',
@@ -320,16 +365,14 @@ dump_exactly() {
 			END, ')' ORDER BY ordinal_position SEPARATOR ', '','', '), ', '');'') FROM ', $table, ';')
 		$with_floats;
 	EOF
+	)
 
 	echo "SET time_zone = '+00:00', sql_mode = NO_AUTO_VALUE_ON_ZERO, foreign_key_checks = 0; BEGIN;"
-	sql --quick --init-command="SET time_zone = '+00:00'" <queries
+	printf '%s\n' "$queries" | sql --quick --init-command="SET time_zone = '+00:00'"
 	echo 'COMMIT;'
 }
 
 load() {
 	sql -e 'SET GLOBAL max_allowed_packet = 1073741824'
-	grep -a '^CREATE USER' users.sql | sql # views need their definers, and grants need their tables
-	sql --binary-mode <data.sql >/dev/null
-	sql --binary-mode <triggers.sql >/dev/null
-	sql <users.sql >/dev/null
+	sql --binary-mode <all >/dev/null
 }

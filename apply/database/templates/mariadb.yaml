@@ -16,8 +16,11 @@ x-template:
   program: mariadbd
   commands: mariadb.sh
   extension: .sql
-  local_only: [--bind-address=127.0.0.1]
+  # The new version's tool logs in as root@localhost, which only means 127.0.0.1 if the server resolves names.
+  local_only: [--bind-address=127.0.0.1, --skip-name-resolve=0]
   has_schema: true
+  dumps_older_versions: true
+  prints_own_schema: true
   repositories: [mariadb]
   major_in_env: ^MARIADB_VERSION=(?:\d+:)?(\d+\.\d+)
   major_in_tag: ^(\d+\.\d+)

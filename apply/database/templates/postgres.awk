@@ -43,6 +43,13 @@ function fail(message) {
 	exit 1
 }
 
+# psql's own commands could end the load early, hide its errors, or reach the current data. Dumps have none but those at the end of this file.
+function refuseCommand(line) {
+	match(line, /^.([a-zA-Z]+|.)?/)
+	fail("Line " NR " has psql's command " substr(line, 1, RLENGTH) ", which an import can't run. To run a script, pipe it to " \
+		"'ltc service shell " ENVIRON["LATTICE_APP"] "'.")
+}
+
 function joined(list, item) { return list == "" ? item : list ", " item }
 
 function leaveOut(what) {
@@ -60,7 +67,7 @@ function scan(    token) {
 	while (rest != "" && !hasEnded) {
 		if (closer != "") {
 			scanQuoted()
-		} else if (match(rest, /['";]|--|\/\*|\$([A-Za-z_][A-Za-z0-9_]*)?\$/)) {
+		} else if (match(rest, /['";\\]|--|\/\*|\$([A-Za-z_][A-Za-z0-9_]*)?\$/)) {
 			token = substr(rest, RSTART, RLENGTH)
 			code = code tolower(take(RSTART - 1))
 			take(length(token))
@@ -83,6 +90,9 @@ function take(size,    taken) {
 function scanToken(token) {
 	if (token == "--") {
 		take(length(rest))
+	} else if (token == "\\") {
+		if (isImport)
+			refuseCommand(token rest)
 	} else if (token == ";") {
 		inAtomic = (inAtomic || code ~ /begin atomic/) && code !~ /(^|[ \t])end[ \t]*$/
 		hasEnded = !inAtomic
@@ -195,6 +205,10 @@ function checkExtension(name,    schema) {
 function decideImport() {
 	if (code ~ /^(begin|start transaction|commit|end)( transaction| work)? ?$/) {
 		inOwnTransaction = code ~ /^(begin|start)/
+		action = "skip"
+	} else if (code ~ /^(rollback|abort|prepare transaction)( |$)/ && code !~ / to /) {
+		fail("Line " NR " ends a transaction without committing it, which would also undo earlier parts of the dump.")
+	} else if (code ~ /^create (procedural )?language plpgsql ?$/) { # before version 9, databases didn't have it
 		action = "skip"
 	} else if (code ~ /^(set|reset) /) {
 		decideSetting()
@@ -373,16 +387,16 @@ inRows {
 		hasSections = 1
 	if (/^-- Locale: /)
 		setLocale(substr($0, 12))
-	if (/^\\c(onnect)? /) {
+	if (/^[ \t]*\\c(onnect)? /) {
 		hasObjects = schemas = 0
 		morePath = ""
 	}
 
-	if (/^\\(un)?restrict / || (isImport && /^\\(c|connect|encoding) /)) {
+	if (/^\\(un)?restrict / || (isImport && /^[ \t]*\\((c|connect|encoding|echo) |set ON_ERROR_STOP)/)) {
 		print ""
 		next
 	}
-	if (/^(--|\\|\r?$)/) {
+	if (/^(--|\r?$)/ || (!isImport && /^\\/)) {
 		print
 		next
 	}
