@@ -9,10 +9,10 @@ INTEGRATION_PACKAGES := $(TEST_PACKAGES) apparmor musl-tools docker-registry ipt
 # The long tests also need Vagrant, machines with systemd as init, and real programs for Compose services.
 VAGRANT_PACKAGES := vagrant vagrant-libvirt qemu-utils ruby-webrick
 LONG_TEST_PACKAGES := $(VAGRANT_PACKAGES) debootstrap systemd-container nginx-light iputils-ping libcap2-bin \
-  postgresql python3-flask python3-gunicorn python3-psycopg2 python3-pkg-resources mariadb-server-core mariadb-client sqlite3
+  postgresql python3-flask python3-gunicorn python3-psycopg2 python3-psycopg python3-pkg-resources mariadb-server-core mariadb-client sqlite3
 
 # Built once for all checkouts, and linked to build/: the buildpacks lifecycle, an
-# accessibility checker and Prettier from npm, a Debian with systemd, receivers for logs, an S3 server, and an
+# accessibility checker and Prettier from npm, a Debian with systemd, receivers for logs, an S3 server, database drivers, and an
 # older lattice to upgrade from. None of them is distributed with lattice.
 CACHE     := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/lattice-test
 LIFECYCLE := $(CACHE)/lifecycle-0.20.3
@@ -24,6 +24,7 @@ COLLECTOR := $(CACHE)/collector-0.146.0
 MINIO     := $(CACHE)/minio-2025.01.20.14.49.07
 GITEA     := $(CACHE)/gitea-1.25.5
 DATABASES := $(CACHE)/postgresql-18-valkey-9
+DRIVERS   := $(CACHE)/drivers-1
 PROMTOOL  := $(CACHE)/promtool
 NFPM      := $(CACHE)/nfpm-2.45.2
 OLDER     := $(CACHE)/base/c70caecc/bin/lattice
@@ -47,6 +48,15 @@ $(COLLECTOR):
 	@echo "building the OpenTelemetry collector's receivers"
 	@mkdir -p $(CACHE)
 	@$(GO) build -C logs/drain/testdata/collector -mod=readonly -o $@.new . && mv $@.new $@
+
+# Debian has no mysql2, and its node-pg only installs beside its own Node.js.
+$(DRIVERS):
+	@echo "installing database drivers for Go and Node.js"
+	@command -v npm >/dev/null || tool/apt-install npm
+	@rm -rf $@.new && mkdir -p $@.new
+	@$(GO) build -C test/e2e/testdata/drivers -mod=readonly -o $@.new/go .
+	@npm install --silent --ignore-scripts --prefix $@.new pg@8.23.1 mysql2@3.27.0
+	@mv $@.new $@
 
 # Debian 13 has a package for promtool. In Debian 12 it's part of prometheus, and installing that would add a server.
 $(PROMTOOL):
@@ -120,5 +130,6 @@ test-integration-deps: can-run build-deps
 .PHONY: test-long-deps
 test-long-deps: test-integration-deps
 	@tool/apt-install $(LONG_TEST_PACKAGES)
-	@$(MAKE) --silent --jobs=2 $(OLDER) $(AXE) $(MACHINE) $(FIREWALLS) $(NFPM) $(S3_SERVER) $(GIT_SERVER) $(MORE_DATABASES)
+	@$(MAKE) --silent --jobs=2 $(OLDER) $(AXE) $(MACHINE) $(FIREWALLS) $(NFPM) $(DRIVERS) $(S3_SERVER) $(GIT_SERVER) $(MORE_DATABASES)
+	@ln -sfn $(DRIVERS) build/drivers
 	@ln -sfn $(AXE) build/axe && ln -sfn $(MACHINE) build/machine && ln -sfn $(FIREWALLS) build/firewalls && ln -sfn $(CACHE)/base build/base
