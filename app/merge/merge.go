@@ -103,6 +103,7 @@ type Source struct {
 // still call KeepProtections.
 func Deploy(source Source, current app.App) app.App {
 	said := source.App
+	said.Services = withoutBoundByHand(said.Services, current)
 	said.Declared = app.Declare(said)
 	said.PortRoutes = app.WithAssignedPorts(said.PortRoutes, current.PortRoutes)
 	base := current.AsDeclared()
@@ -117,7 +118,7 @@ func Deploy(source Source, current app.App) app.App {
 		value := field(&said, name)
 		hasParts := rules[name].byField
 		if isCollection(value) {
-			hasParts = value.Len() > 0
+			hasParts = field(&source.App, name).Len() > 0
 		}
 		if !hasParts && name != "Routes" && name != "NoRoutes" {
 			field(&merged, name).Set(value)
@@ -144,6 +145,21 @@ func Deploy(source Source, current app.App) app.App {
 	next.Routing = merged.Routing
 	next.Follow = merged.Follow
 	return next
+}
+
+// withoutBoundByHand leaves out the databases that a source only names, and that a user had bound first. Those stay the user's, so
+// they keep their variables, and outlast the source's line.
+func withoutBoundByHand(said []app.ServiceBinding, current app.App) (rest []app.ServiceBinding) {
+	declared := current.LastDeclared().Services
+	for _, b := range said {
+		isSame := func(other app.ServiceBinding) bool { return other.Service == b.Service }
+		i := slices.IndexFunc(current.Services, isSame)
+		isByHand := i >= 0 && current.Services[i].Variable != "" && !slices.ContainsFunc(declared, isSame)
+		if !isByHand || b != (app.ServiceBinding{Service: b.Service}) {
+			rest = append(rest, b)
+		}
+	}
+	return rest
 }
 
 func field(a *app.App, name string) reflect.Value { return reflect.ValueOf(a).Elem().FieldByName(name) }
