@@ -350,6 +350,19 @@ var (
 		Params:   []Param{param[string](InQuery, "volume", "The kept volume to return to, such as data-2. The default is the last one.")},
 		Returns:  "A stream of progress reports. The last line is the result, or an `ErrorBody`.",
 	})
+	RestoreService = declare[DatabaseRestore, DatabaseProgress]("secrets.restoreService", "POST /services/:name/restore", Operation{
+		Role:     Editors,
+		Scope:    ByName,
+		Produces: JSONLines,
+		Summary:  "Restore a managed database to a point in time, in place or as a new database",
+		Returns:  "A stream of progress reports. The last line is the restored database, or an `ErrorBody`.",
+	})
+	SetServiceRecovery = declare[RecoverySettings, app.Database]("secrets.setServiceRecovery", "PUT /services/:name/recovery", Operation{
+		Role:    Editors,
+		Scope:   ByName,
+		Summary: "Turn the point-in-time recovery of a managed database on or off, or bound its archive",
+		Returns: "The database.",
+	})
 	ImportDatabase = declare[None, DatabaseImportResult]("secrets.importDatabase", "POST /apps/:name/import", Operation{
 		Role:     Editors,
 		Scope:    ByName,

@@ -3748,6 +3748,72 @@ paths:
         "409": {$ref: '#/components/responses/Conflict'}
         "422": {$ref: '#/components/responses/UnprocessableEntity'}
         default: {$ref: '#/components/responses/Error'}
+  /services/{name}/restore:
+    post:
+      tags: [secrets]
+      operationId: restoreService
+      summary: Restore a managed database to a point in time, in place or as a new database
+      description: For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+      parameters:
+        - name: name
+          in: path
+          required: true
+          description: '`NAME.PROJECT`, or `NAME` in the project `default`.'
+          schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/DatabaseRestore'}
+      responses:
+        "200":
+          description: A stream of progress reports. The last line is the restored database, or an `ErrorBody`.
+          content:
+            application/x-ndjson:
+              schema: {$ref: '#/components/schemas/DatabaseProgress'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /services/{name}/recovery:
+    put:
+      tags: [secrets]
+      operationId: setServiceRecovery
+      summary: Turn the point-in-time recovery of a managed database on or off, or bound its archive
+      description: For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+      parameters:
+        - name: name
+          in: path
+          required: true
+          description: '`NAME.PROJECT`, or `NAME` in the project `default`.'
+          schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/RecoverySettings'}
+      responses:
+        "200":
+          description: The database.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Database'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
   /services/{name}/password:
     post:
       tags: [secrets]
@@ -9030,7 +9096,7 @@ components:
           description: '`variant` is the system that the image is built on, such as Alpine or Debian 13, if the order of text in indexes depends on that. It''s empty if it''s unknown.'
           type: string
         state:
-          description: ready, starting, unready, upgrading, stopped or failing.
+          description: ready, starting, unready, upgrading, restoring, stopped or failing.
           type: string
         kept:
           description: what upgrades and rollbacks have replaced, the latest first.
@@ -9040,6 +9106,12 @@ components:
           description: the sorted names of the bound apps that don't exist now.
           type: array
           items: {type: string}
+        can_recover:
+          description: it can have point-in-time recovery.
+          type: boolean
+        recovery:
+          description: nil unless that is on.
+          $ref: '#/components/schemas/Recovery'
     DatabaseBackup:
       description: A DatabaseBackup says how to run the data in a backup of a managed database. The server takes its password from the database that the backup is restored to.
       type: object
@@ -9078,7 +9150,7 @@ components:
           description: the name under which the server keeps the data that was replaced.
           type: string
     DatabaseProgress:
-      description: DatabaseProgress is a line in the response to an upgrade or a rollback. Exactly one field is set.
+      description: DatabaseProgress is a line in the response to an upgrade, a restore or a rollback. Exactly one field is set.
       type: object
       properties:
         step:
@@ -9107,6 +9179,17 @@ components:
         memory_mb:
           description: 'MiB; 0: no limit, unless the project has a quota.'
           type: integer
+    DatabaseRestore:
+      description: A DatabaseRestore takes a managed database to a point in time.
+      type: object
+      properties:
+        at:
+          description: the result has all that was committed up to then; messages use its zone.
+          type: string
+          format: date-time
+        as:
+          description: '`as` is the name of a new database in the same project, without the project. If it''s empty, the database itself goes back, and its current data is kept.'
+          type: string
     DatabaseTemplate:
       description: 'A DatabaseTemplate describes a kind of database that Lattice can create. The result is a managed database: a Service, and an ordinary app with the same name and a volume.'
       type: object
@@ -10337,7 +10420,7 @@ components:
           description: see ForkSettings.
           type: boolean
     ForkSource:
-      description: A ForkSource says where a fork's data comes from. At most one field is set. The zero value is the parent's current data.
+      description: A ForkSource says where a fork's data comes from. `at` most one field is set. The zero value is the parent's current data.
       type: object
       properties:
         snapshot:
@@ -10349,6 +10432,10 @@ components:
         no_data:
           description: the volumes start empty.
           type: boolean
+        at:
+          description: '`at` is a moment in the past. Databases with point-in-time recovery get their data of exactly then, and other volumes their newest snapshot or backup up to then.'
+          type: string
+          format: date-time
         empty:
           description: '`empty` leaves out the parent''s apps, variables and secrets as well as its data. The fork only has new databases and the variables for forks, until something is deployed to it.'
           type: boolean
@@ -10465,6 +10552,9 @@ components:
           $ref: '#/components/schemas/VolumeKey'
         file:
           description: '`from` is a regular file, which the volume has in .lattice-file.'
+          type: boolean
+        from_archive:
+          description: it was restored to `ForkSource.at` by point-in-time recovery.
           type: boolean
     FormError:
       description: A FormError says what is wrong with a form.
@@ -12505,6 +12595,7 @@ components:
         - `stop`
         - `removal`
         - `restore`: from a backup or a snapshot, or of what a restore has replaced.
+        - `rewind`: of a database, to a point in time.
         - `import`
         - `upgrade`: of a database, or its way back.
         - `rotation`: of a database's password.
@@ -12518,7 +12609,7 @@ components:
         - `drill`
         - `maintenance`: checks backups, or changes their passphrase or location.
       type: string
-      enum: [deploy, edit, rollback, update, purge, start, stop, removal, restore, import, upgrade, rotation, backup, snapshot, fork, refresh, clone, move, failover, drill, maintenance, ""]
+      enum: [deploy, edit, rollback, update, purge, start, stop, removal, restore, rewind, import, upgrade, rotation, backup, snapshot, fork, refresh, clone, move, failover, drill, maintenance, ""]
     OperationState:
       description: |-
         OperationState is the state of an Operation.
@@ -13400,6 +13491,40 @@ components:
         reason:
           description: of the last failure.
           type: string
+    Recovery:
+      description: A Recovery is the state of a managed database's point-in-time recovery.
+      type: object
+      required: [windows, bytes, max_bytes]
+      properties:
+        windows:
+          description: the moments that it can be restored to, sorted; empty until its first base backup is complete.
+          anyOf:
+            - {$ref: '#/components/schemas/TimeRanges'}
+            - {type: "null"}
+        bytes:
+          description: the size of the archive in its current volume.
+          type: integer
+          format: int64
+        max_bytes:
+          description: the size at which the window shrinks; 0 until that was measured.
+          type: integer
+          format: int64
+        offsite:
+          description: '`offsite` has the moments that the backup location alone can restore, sorted. It''s empty unless that is on another machine.'
+          $ref: '#/components/schemas/TimeRanges'
+        problem:
+          description: why the window doesn't grow, or has shrunk.
+          type: string
+    RecoverySettings:
+      description: RecoverySettings change the point-in-time recovery of a managed database.
+      type: object
+      properties:
+        "on":
+          description: turning it off deletes the archive.
+          type: boolean
+        max_mb:
+          description: '`max_mb` bounds the archive, in MiB. 0 is five times the database''s size, but at least 10 GiB. It''s unchanged if it''s omitted.'
+          type: integer
     Registry:
       description: A Registry holds the brain's settings for an external image registry.
       type: object
@@ -15806,6 +15931,23 @@ components:
         rows:
           description: lines.
           type: integer
+    TimeRange:
+      description: A TimeRange is a period that includes both of its ends.
+      type: object
+      required: [from]
+      properties:
+        from:
+          description: the first moment.
+          type: string
+          format: date-time
+        until:
+          description: 'zero: until now.'
+          type: string
+          format: date-time
+    TimeRanges:
+      description: TimeRanges is a set of moments. The methods take ranges in any order, and don't modify them.
+      type: array
+      items: {$ref: '#/components/schemas/TimeRange'}
     Transport:
       description: |-
         A Transport is the protocol of a PortRoute.

@@ -1,6 +1,10 @@
 package api
 
-import "lattice/app"
+import (
+	"time"
+
+	"lattice/app"
+)
 
 // A DatabaseRequest creates a managed database.
 type DatabaseRequest struct {
@@ -16,7 +20,24 @@ type DatabaseUpgrade struct {
 	Image string `json:"image"` // an image, or only a tag such as 18
 }
 
-// DatabaseProgress is a line in the response to an upgrade or a rollback. Exactly one field is set.
+// A DatabaseRestore takes a managed database to a point in time.
+type DatabaseRestore struct {
+	At time.Time `json:"at"` // the result has all that was committed up to then; messages use its zone
+
+	// As is the name of a new database in the same project, without the project. If it's empty, the database itself goes back, and its
+	// current data is kept.
+	As string `json:"as,omitempty"`
+}
+
+// RecoverySettings change the point-in-time recovery of a managed database.
+type RecoverySettings struct {
+	On bool `json:"on"` // turning it off deletes the archive
+
+	// MaxMB bounds the archive, in MiB. 0 is five times the database's size, but at least 10 GiB. It's unchanged if it's omitted.
+	MaxMB *int `json:"max_mb,omitempty"`
+}
+
+// DatabaseProgress is a line in the response to an upgrade, a restore or a rollback. Exactly one field is set.
 type DatabaseProgress struct {
 	Step   string        `json:"step,omitempty"`   // what is happening now, for people
 	Result *app.Database `json:"result,omitempty"` // only in the last line

@@ -106,6 +106,10 @@ type ForkSource struct {
 	Backup   string `json:"backup,omitempty"`   // "latest", or the name of a backup, which stands for all that were made with it
 	NoData   bool   `json:"no_data,omitempty"`  // the volumes start empty
 
+	// At is a moment in the past. Databases with point-in-time recovery get their data of exactly then, and other volumes their
+	// newest snapshot or backup up to then.
+	At time.Time `json:"at,omitzero"`
+
 	// Empty leaves out the parent's apps, variables and secrets as well as its data. The fork only has new databases and
 	// the variables for forks, until something is deployed to it.
 	Empty bool `json:"empty,omitempty"`
@@ -116,9 +120,9 @@ func (s ForkSource) HasData() bool { return !s.NoData && !s.Empty }
 
 // Validate returns an ErrInvalid if s names several sources.
 func (s ForkSource) Validate() error {
-	single := []ForkSource{{Snapshot: s.Snapshot}, {Backup: s.Backup}, {NoData: true}, {Empty: true}}
+	single := []ForkSource{{Snapshot: s.Snapshot}, {Backup: s.Backup}, {At: s.At}, {NoData: true}, {Empty: true}}
 	if !slices.Contains(single, s) {
-		return Invalid("a fork's data has one source: choose a snapshot, a backup or no data")
+		return Invalid("a fork's data has one source: choose a time, a snapshot, a backup or no data")
 	}
 	if len(s.Snapshot)+len(s.Backup) > MaxPathBytes {
 		return Invalid("the name of the snapshot or backup is too long: copy it from the list")
@@ -132,6 +136,8 @@ type ForkedData struct {
 	App  string    `json:"app"`            // an app of the parent that mounts From
 	To   VolumeKey `json:"to"`             // in the fork
 	File bool      `json:"file,omitempty"` // From is a regular file, which the volume has in .lattice-file
+
+	FromArchive bool `json:"from_archive,omitempty"` // it was restored to ForkSource.At by point-in-time recovery
 }
 
 // A ForkRequest asks for a new fork.

@@ -67,6 +67,7 @@ const (
 	OperationStop        OperationKind = "stop"
 	OperationRemoval     OperationKind = "removal"
 	OperationRestore     OperationKind = "restore" // from a backup or a snapshot, or of what a restore has replaced
+	OperationRewind      OperationKind = "rewind"  // of a database, to a point in time
 	OperationImport      OperationKind = "import"
 	OperationUpgrade     OperationKind = "upgrade"  // of a database, or its way back
 	OperationRotation    OperationKind = "rotation" // of a database's password

@@ -47,10 +47,13 @@ func (v DatabaseVersion) Key(service string) VolumeKey {
 // A Database describes the app behind a managed database.
 type Database struct {
 	DatabaseVersion
-	State string            `json:"state"`          // ready, starting, unready, upgrading, stopped or failing
+	State string            `json:"state"`          // ready, starting, unready, upgrading, restoring, stopped or failing
 	Kept  []DatabaseVersion `json:"kept,omitempty"` // what upgrades and rollbacks have replaced, the latest first
 
 	Awaited []string `json:"awaited,omitempty"` // the sorted names of the bound apps that don't exist now
+
+	CanRecover bool      `json:"can_recover,omitempty"` // it can have point-in-time recovery
+	Recovery   *Recovery `json:"recovery,omitempty"`    // nil unless that is on
 }
 
 // ServerState returns Database.State for the app of a managed database that isn't being upgraded.
@@ -71,10 +74,11 @@ func (s Status) ServerState() string {
 // IsDatabase reports whether a is the app of a managed database.
 func (a App) IsDatabase() bool { return a.ServiceTemplate != "" }
 
-// UpgradeDir is where a managed database mounts the volume that carries its dump from the old version to the new one.
+// UpgradeDir is where a managed database mounts the volume that carries its dump from the old version to the new one, or the volume
+// whose archive it is being restored from.
 const UpgradeDir = "/lattice-upgrade"
 
-// IsUpgrading reports whether s is a step in the upgrade of a managed database, and so accepts no clients.
+// IsUpgrading reports whether s is a step in the upgrade or the restore of a managed database, and so accepts no clients.
 func (s Spec) IsUpgrading() bool {
 	return slices.ContainsFunc(s.Volumes, func(v Volume) bool { return v.Path == UpgradeDir })
 }

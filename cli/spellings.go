@@ -168,7 +168,7 @@ var wrongGuesses = []spelling{
 	{"ps copy", "'ltc cp APP:PATH .' copies files from an instance"},
 	{"ps forward", "'ltc ssh APP -N -L 8080:localhost:80' forwards a local port to an instance"},
 	{"pull", pullAdvice},
-	{"service backup|restore", "'ltc service dump db FILE' and 'ltc service import db FILE' save and load a dump, and " +
+	{"service backup", "'ltc service dump db FILE' and 'ltc service import db FILE' save and load a dump, and " +
 		"'ltc volume backup db' backs up the volume"},
 	{"service logs|restart|stop|start", "a database is an app: use 'ltc logs db', 'ltc restart db', 'ltc stop db' or 'ltc start db'"},
 	{"silence", "'ltc alert silence' silences alerts"},

@@ -78,6 +78,7 @@ var claims = map[app.OperationKind]Claim{
 	app.OperationStop:        Stop,
 	app.OperationRemoval:     Removal,
 	app.OperationRestore:     Data,
+	app.OperationRewind:      Data,
 	app.OperationImport:      Data,
 	app.OperationUpgrade:     Data,
 	app.OperationRotation:    Data,

@@ -89,6 +89,7 @@ var recordRules = map[string]recordRule{
 	"image-tags":          ofProject,
 	"images":              ofProject,
 	"fork-variables":      ofProject,
+	"database-archives":   ofProject,
 	"managed-services":    ofProject,
 	"placements":          ofProject,
 	"records/build":       ofProject,
@@ -201,6 +202,7 @@ var allRights = map[string]string{
 	"leader/forks/remove.go": "an accepted removal is finished, also if its user leaves",
 	"leader/forks/serve.go":  "cleans up after forks that have failed",
 
+	"leader/databases/archiver.go": "it only runs our own script in a managed database, for its project's archive",
 	"leader/databases/password.go": "a database that has its new password must not be left with apps that lack it",
 	"leader/forks/operations.go":   "it only reads whether a fork has an error",
 

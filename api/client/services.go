@@ -68,6 +68,16 @@ func (c *Client) RollBackDatabaseTo(ctx context.Context, name, volume string, st
 	return changeVersion(ctx, c, api.RollBackService.At(name).With("volume", volume), nil, step)
 }
 
+// RestoreDatabase restores a managed database to a point in time, and returns the database that has that data.
+func (c *Client) RestoreDatabase(ctx context.Context, name string, r api.DatabaseRestore, step func(string)) (app.Database, error) {
+	return changeVersion(ctx, c, api.RestoreService.At(name), r, step)
+}
+
+// SetDatabaseRecovery changes the point-in-time recovery of a managed database.
+func (c *Client) SetDatabaseRecovery(ctx context.Context, name string, r api.RecoverySettings) (app.Database, error) {
+	return call(ctx, c, api.SetServiceRecovery.At(name), r)
+}
+
 // ChangeDatabasePassword gives a managed database a new password, and returns when its apps run with that.
 func (c *Client) ChangeDatabasePassword(ctx context.Context, name string, step func(string)) (app.Database, error) {
 	return changeVersion(ctx, c, api.ChangeServicePassword.At(name), nil, step)

@@ -158,6 +158,8 @@ func (s *server) routes() []route {
 		inOut(api.CreateService, s.createDatabase),
 		longRunning(api.UpgradeService, s.upgradeDatabase),
 		longRunning(api.RollBackService, s.rollBackDatabase),
+		longRunning(api.RestoreService, s.restoreDatabase),
+		inOut(api.SetServiceRecovery, s.setDatabaseRecovery),
 		longRunning(api.ChangeServicePassword, s.changeDatabasePassword),
 		longRunning(api.ImportDatabase, s.importDatabase),
 		inOut(api.BindService, s.bindService),

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/gin-gonic/gin"
 
@@ -42,6 +43,12 @@ type Databases interface {
 
 	// RollBack returns to a kept volume and its image, and keeps the current ones. An empty volume is the one that was last replaced.
 	RollBack(ctx context.Context, name, volume string, step func(string)) error
+
+	// RestoreAt gives a database, or a new one, the data of a moment. If it fails or ctx ends, all is as it was.
+	RestoreAt(ctx context.Context, name string, r api.DatabaseRestore, check AppCheck, step func(string)) error
+
+	// SetRecovery changes the settings of point-in-time recovery.
+	SetRecovery(ctx context.Context, name string, r api.RecoverySettings) error
 
 	// ChangePassword gives a database a new password, and returns when its apps run with that.
 	ChangePassword(ctx context.Context, name string, step func(string)) error
@@ -93,6 +100,33 @@ func (s *server) rollBackDatabase(c *gin.Context, _ api.None) (w work[api.Databa
 		return s.cfg.Databases.RollBack(ctx, name, c.Query("volume"), step)
 	})
 	return w, nil
+}
+
+func (s *server) restoreDatabase(c *gin.Context, r api.DatabaseRestore) (w work[api.DatabaseProgress], err error) {
+	name := c.Param("name")
+	if r.At.IsZero() {
+		return w, app.Invalid(`missing field "at": send a time such as 2027-01-05T14:01:00Z`)
+	}
+	if strings.Contains(r.As, ".") {
+		return w, app.Invalid("the new database is in the project of %s: give it a name without a dot", name)
+	}
+
+	restored := name
+	if r.As != "" {
+		restored = app.JoinName(r.As, app.ProjectOf(name))
+	}
+	w.Spec = OnDatabase(restored)
+	w.Kind = app.OperationRewind
+	w.run = copyJob(s, func(ctx context.Context, progress func(api.DatabaseProgress)) (api.DatabaseProgress, error) {
+		err := s.cfg.Databases.RestoreAt(ctx, name, r, s.appCheck(c), func(step string) { progress(api.DatabaseProgress{Step: step}) })
+		return api.DatabaseProgress{Result: s.cfg.Databases.Server(restored)}, err
+	})
+	return w, nil
+}
+
+func (s *server) setDatabaseRecovery(c *gin.Context, r api.RecoverySettings) (app.Database, error) {
+	err := s.cfg.Databases.SetRecovery(c.Request.Context(), c.Param("name"), r)
+	return *cmp.Or(s.cfg.Databases.Server(c.Param("name")), &app.Database{}), err
 }
 
 func (s *server) changeDatabasePassword(c *gin.Context, _ api.None) (w work[api.DatabaseProgress], err error) {

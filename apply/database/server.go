@@ -185,18 +185,28 @@ func (s *Server) detectKept(ctx context.Context) ([]string, error) {
 	return s.Kept(ctx)
 }
 
-// request returns the request that calls a function of the template's script. The app's command may have a password,
-// so it's passed as a variable.
+// request returns the request that calls a function of the template's script.
 func (s *Server) request(function string, args ...string) sessions.Request {
-	common, _ := files.ReadFile("templates/common.sh") // both are embedded
-	engine, _ := files.ReadFile("templates/" + s.Template.Commands)
 	filter, _ := files.ReadFile("templates/" + strings.TrimSuffix(s.Template.Commands, ".sh") + ".awk") // few engines have one
+	r := s.scriptRequest([]string{s.Template.Commands}, function, args)
+	r.Env = append(r.Env, "LATTICE_AWK="+string(filter))
+	return r
+}
+
+// scriptRequest returns the request that calls a function of common.sh or of other scripts. The app's command may have a password,
+// so it's passed as a variable.
+func (s *Server) scriptRequest(scripts []string, function string, args []string) sessions.Request {
+	var script []byte
+	for _, name := range append([]string{"common.sh"}, scripts...) {
+		part, _ := files.ReadFile("templates/" + name) // all are embedded
+		script = append(script, part...)
+	}
+
 	return sessions.Request{
 		Kind:    sessions.KindExec,
 		Command: append(sessions.DatabaseCommand(function), args...),
 		Env: []string{
-			"LATTICE_SCRIPT=" + string(common) + string(engine) + "connect\n\"$@\"",
-			"LATTICE_AWK=" + string(filter),
+			"LATTICE_SCRIPT=" + string(script) + "connect\n\"$@\"",
 			"LATTICE_APP=" + s.App.Name,
 			fmt.Sprint("LATTICE_LIMIT=", s.LimitMB<<10),
 			"LATTICE_DATABASE=" + s.Database,

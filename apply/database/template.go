@@ -52,6 +52,8 @@ type Template struct {
 
 	InForks []ForkArgs `json:"in_forks"`
 
+	Recovery *RecoveryTemplate `json:"recovery"` // nil: the engine has no point-in-time recovery
+
 	Program   string `json:"program"`   // the server, by which a container is recognized
 	Commands  string `json:"commands"`  // the name of the script
 	Extension string `json:"extension"` // of a dump's file

@@ -109,20 +109,29 @@ func (s *Server) pipe(ctx context.Context, tool *Server, function string, read f
 		request.Env = append(request.Env, fmt.Sprint("LATTICE_SOURCE_PORT=", opened.Port))
 	}
 
+	return stream(ctx, func(ctx context.Context, w io.Writer) error { return printer.run(ctx, request, nil, w) }, read)
+}
+
+// stream gives read what write writes. If both fail, it returns the error of a command that write has run, or else that of read.
+func stream(ctx context.Context, write func(context.Context, io.Writer) error, read func(io.Reader) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+
 	r, w := io.Pipe()
-	printed := make(chan error, 1)
-	running.Go(func() {
-		err := printer.run(ctx, request, nil, w)
-		printed <- err
+	written := make(chan error, 1)
+	go func() {
+		err := write(ctx, w)
 		w.CloseWithError(err)
-	})
+		written <- err
+	}()
 
 	err := read(r)
-	r.Close()
 	if err != nil {
 		cancel()
+		r.Close()
 	}
-	if failure := <-printed; err == nil || HasFailed(failure) {
+	_, _ = io.Copy(io.Discard, r) // read may have left padding, and write reports its own errors
+	if failure := <-written; err == nil || HasFailed(failure) {
 		return failure
 	}
 	return err

@@ -54,6 +54,7 @@ projects, it's called FORK-PARENT.`,
 
 	var r app.ForkRequest
 	forkSourceFlags(cmd, &r.Source)
+	cmdutil.AtFlag(cmd, &r.Source.At, "take the data as of `TIME`, such as 14:01 or \"2h ago\", or from the last snapshot or backup before")
 	cmd.Flags().BoolVar(&r.Source.NoData, "no-data", false, "start with empty volumes")
 	forkChangeFlags(cmd, &r.ForkChange)
 	out := cmdutil.FormatFlag(cmd)

@@ -43,7 +43,7 @@ in VCAP_SERVICES, as in Cloud Foundry.`,
 	cmd.AddCommand(
 		newServiceCreate(st), newServiceBind(st), newServiceUnbind(st), cmdutil.ListCommand(st, listCommand, list), newServiceShow(st),
 		newServiceShell(st), newServiceTunnel(st), newServiceDump(st), newServiceImport(st), newServicePrune(st),
-		newServiceUpgrade(st), newServiceRollback(st), newServicePassword(st),
+		newServiceRestore(st), newServiceRecovery(st), newServiceUpgrade(st), newServiceRollback(st), newServicePassword(st),
 		newServiceUpdate(st), newServiceRemove(st), newServiceTemplates(st),
 	)
 	return cmd

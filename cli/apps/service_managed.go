@@ -158,6 +158,7 @@ func serviceDetails(s app.Service) *cmdutil.Table {
 		t.Row("Database", strings.TrimSpace(s.Template+" "+server.Major))
 		t.Row("Image", server.Image)
 		t.Row("Volume", server.Key(s.Name).String())
+		addRecoveryRows(&t, s.Name, *server)
 		if len(server.Awaited) > 0 {
 			t.Row("Also bound", strings.Join(server.Awaited, ", ")+" (not deployed)")
 		}
@@ -239,9 +240,9 @@ kept for 'service rollback'. If the upgrade fails or is interrupted, the old ver
 func newServiceRollback(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rollback SERVICE",
-		Short: "Return a database to the version and the data from before its upgrade",
-		Long: `Return a database to the version and the data from before its upgrade. What was written since then
-stays in the newer volume, and a second rollback returns to that. The command asks first.`,
+		Short: "Undo a database's upgrade or restore",
+		Long: `Return a database to the version and the data from before its upgrade or restore. What was written
+since then stays in the newer volume, and a second rollback returns to that. The command asks first.`,
 		Example: st.Program + " service rollback db",
 		Args:    cmdutil.RangeArgs(1, 1, "SERVICE"),
 	}

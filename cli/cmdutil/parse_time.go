@@ -1,14 +1,20 @@
 package cmdutil
 
 import (
+	"errors"
+	"fmt"
 	"strings"
 	"time"
+
+	"github.com/spf13/cobra"
+
+	"lattice/app"
 )
 
-// ParseTime parses a time in the zone of now, or a duration before now. A
-// time of day is one of today.
+// ParseTime parses a time in the zone of now, or a duration before now, which
+// may end in " ago". A time of day is one of today.
 func ParseTime(text string, now time.Time) (time.Time, bool) {
-	if d := new(LongDuration); d.Set(text) == nil {
+	if d := new(LongDuration); d.Set(strings.TrimSuffix(text, " ago")) == nil {
 		return now.Add(-time.Duration(*d)), *d >= 0
 	}
 	if !strings.Contains(text, "-") {
@@ -40,4 +46,32 @@ func ParseUntil(text string, now time.Time) (time.Time, bool) {
 		return t.Add(time.Second - 1), true
 	}
 	return t, true
+}
+
+// AtHelp is the help's description of what AtFlag takes.
+const AtHelp = `
+
+TIME is a local time such as 14:01, 14:01:30 or "2026-12-24 14:01", a time with its zone such as
+2026-12-24T14:01:00Z, or how long ago, such as "10m ago". Nothing that happened after it is restored.`
+
+// AtFlag adds the option --at, which has the same meaning in every command that restores data. *at gets the first instant of the second
+// that the user has named, in the local zone, and stays zero without the option.
+func AtFlag(cmd *cobra.Command, at *time.Time, usage string) {
+	cmd.Flags().Func("at", usage, func(text string) (err error) {
+		*at, err = parseMoment(text, time.Now())
+		return err
+	})
+}
+
+func parseMoment(text string, now time.Time) (time.Time, error) {
+	t, ok := ParseTime(text, now)
+	if !ok {
+		return time.Time{}, errors.New(`use a time such as 14:01, "2026-12-24 14:01" or "10m ago"`)
+	}
+
+	t = t.In(now.Location()).Truncate(time.Second)
+	if t.After(now) {
+		return time.Time{}, fmt.Errorf("%s is in the future: add the day if you mean an earlier one", t.Format(app.MomentLayout))
+	}
+	return t, nil
 }

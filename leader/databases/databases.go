@@ -1,8 +1,9 @@
 // Package databases creates, upgrades and removes managed databases, from the templates in apply/database.
-// Each is an ordinary app with a volume, and an app.Service with the same name. Nothing here runs unless a user has asked for it.
+// Each is an ordinary app with a volume, and an app.Service with the same name.
 //
 // record.go has what is stored and the pure decisions, upgrade.go and trial.go the change to another major version, password.go
-// the change of a password, and restore.go what a backup needs.
+// the change of a password, and restore.go what a backup needs. For point-in-time recovery, archiver.go keeps the archive, offsite.go
+// copies that to the backup location, and rewind.go restores from either.
 package databases
 
 import (
@@ -11,18 +12,23 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"lattice/api"
 	"lattice/api/server"
 	"lattice/app"
 	"lattice/apply/database"
+	"lattice/internal/ratelimit"
 	"lattice/internal/table"
 	"lattice/leader/images"
 	"lattice/operations"
 	"lattice/scheduler"
+	"lattice/store/volumebackup"
 )
 
 const recordKind = "managed-services"
@@ -46,12 +52,27 @@ type Config struct {
 
 	// BackUp makes a backup of a volume if a plan covers it, and calls begin before that.
 	BackUp func(ctx context.Context, volume app.VolumeKey, begin func()) (hasPlan bool, err error)
+
+	// ReadArchive reads the archive in a volume that no container uses.
+	ReadArchive func(ctx context.Context, volumeID string, each func(name string, size int64, content io.Reader) error) error
+
+	Offsite *volumebackup.Store
+
+	// Lagging returns the machines that are too old for point-in-time recovery.
+	Lagging func() []string
+
+	Log *slog.Logger
 }
 
 // A Manager implements server.Databases, and is safe for concurrent use.
 type Manager struct {
 	cfg     Config
 	records *table.Table[record] // by the service's unique name
+
+	archives  *table.Table[archiveRecord] // of the databases that have point-in-time recovery, in the same way
+	archivers sync.Map                    // *archiver, in the same way
+	turns     ratelimit.Slots[string]     // one for each archive, which is held while that changes
+	baseSlots ratelimit.Slots[struct{}]
 }
 
 // Open loads the records, and starts nothing.
@@ -61,7 +82,14 @@ func Open(cfg Config) (*Manager, error) {
 		return nil, err
 	}
 
-	m := &Manager{cfg: cfg, records: records}
+	archives, err := table.Open[archiveRecord](cfg.Store, archiveKind)
+	if err != nil {
+		return nil, err
+	}
+
+	m := &Manager{cfg: cfg, records: records, archives: archives}
+	m.turns.PerKey = 1
+	m.baseSlots.PerKey = maxBasesAtOnce
 	recovery.Register(cfg.Operations, m.finishChange)
 	rotationRecovery.Register(cfg.Operations, m.finishRotation)
 	for name := range records.All() {
@@ -95,6 +123,8 @@ func (m *Manager) Create(ctx context.Context, name string, r api.DatabaseRequest
 type request struct {
 	api.DatabaseRequest
 	command, args []string // both nil: the template's
+
+	restored *version // if set, the database begins without a server, so that its volume can be filled for this version
 }
 
 // create is Create for a locked name.
@@ -184,6 +214,10 @@ func (m *Manager) createApp(
 ) error {
 	wanted := rec.Versions[0].DatabaseVersion
 	wanted.Image = database.ChooseImage(wanted.Image, r.Image)
+	if r.restored != nil {
+		wanted.Major = r.restored.Major
+		wanted.Variant = r.restored.Variant
+	}
 	a, err := t.App(ctx, name, wanted, rec.Variables)
 	if err != nil {
 		return err
@@ -206,6 +240,10 @@ func (m *Manager) createApp(
 	if a, err = m.pin(ctx, a); err != nil {
 		return err
 	}
+	if r.restored != nil { // the tag may have moved
+		a.Digest = r.restored.Digest
+		a.ImagePlatforms = r.restored.Platforms
+	}
 	found, err := m.identify(ctx, t, a)
 	if err != nil {
 		return err
@@ -218,14 +256,34 @@ func (m *Manager) createApp(
 
 	wanted.Major = found.Major
 	wanted.Variant = found.Variant
+	rec = rec.withCurrent(pinned(wanted, a))
+	if r.restored != nil {
+		rec.Change = newRewind("", a)
+		rec.Change.StoreID = m.cfg.StoreID
+		a = recovering(t, a, rec.Versions[0], rec.Change)
+	}
+
 	_, existed := m.records.Get(name)
-	if err := m.records.Put(name, rec.withCurrent(pinned(wanted, a))); err != nil {
+	if err := m.records.Put(name, rec); err != nil {
 		return err
 	}
+	if _, hasArchive := m.archives.Get(name); !hasArchive && m.canRecover(name, t, wanted.Major) {
+		if err := m.archives.Put(name, archiveRecord{}); err != nil {
+			return err
+		}
+	}
 	if _, err = m.cfg.Scheduler.Create(ctx, a); err != nil && !existed {
-		_ = m.records.Delete(name) // a record without data does no harm
+		_ = m.forget(name) // a record without data does no harm
 	}
 	return err
+}
+
+// forget deletes the records of databases.
+func (m *Manager) forget(names ...string) error {
+	if err := m.archives.Delete(names...); err != nil {
+		return err
+	}
+	return m.records.Delete(names...)
 }
 
 // describe returns the version of the engine in v, such as "17 on Alpine".
@@ -274,6 +332,11 @@ func (m *Manager) Remove(ctx context.Context, name string, deleteData bool) erro
 	}
 	defer unlock()
 
+	return m.remove(ctx, name, deleteData)
+}
+
+// remove is Remove for a locked name.
+func (m *Manager) remove(ctx context.Context, name string, deleteData bool) error {
 	rec, hasRecord := m.records.Get(name)
 	now, _ := m.cfg.Scheduler.Status(name) // there may be none
 	isLeftOver := hasRecord && deleteData && now.App.Image == ""
@@ -282,7 +345,7 @@ func (m *Manager) Remove(ctx context.Context, name string, deleteData bool) erro
 		rec.LastName = service.InstanceName()
 	}
 
-	err = m.cfg.Secrets.RemoveSecret(ctx, app.ServiceSecret(name))
+	err := m.cfg.Secrets.RemoveSecret(ctx, app.ServiceSecret(name))
 	if isManaged := now.App.IsDatabase() || isLeftOver; !isManaged || (err != nil && !errors.Is(err, app.ErrNotFound)) {
 		return err
 	}
@@ -324,10 +387,13 @@ func (m *Manager) deleteData(ctx context.Context, name string, rec record) error
 		}
 	}
 
-	if err := m.cfg.Scheduler.Volumes().RemoveUnmounted(ctx, ids); err != nil || hasBackups { // backups still need the password
+	if err := m.cfg.Scheduler.Volumes().RemoveUnmounted(ctx, ids); err != nil {
 		return err
 	}
-	return m.records.Delete(name)
+	if hasBackups { // they still need the password
+		return m.archives.Delete(name)
+	}
+	return m.forget(name)
 }
 
 // CheckUpdate returns an error if a user's update would separate a managed database from its data. next has its image
@@ -395,9 +461,14 @@ func (m *Manager) Server(name string) *app.Database {
 	}
 
 	server := &app.Database{DatabaseVersion: s.Versions[0].DatabaseVersion, State: s.status.ServerState()}
-	if s.Change != nil {
+	switch {
+	case s.Change != nil && s.Change.Usual != nil:
+		server.State = "restoring"
+	case s.Change != nil:
 		server.State = "upgrading"
 	}
+	server.CanRecover = m.canRecover(name, s.template, server.Major)
+	server.Recovery = m.recoveryOf(s)
 	for _, client := range slices.Sorted(maps.Keys(s.Bindings)) {
 		if now, _ := m.cfg.Scheduler.Status(client); now.App.Image == "" {
 			server.Awaited = append(server.Awaited, client)

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"lattice/app"
 	"lattice/app/fork"
@@ -18,7 +20,7 @@ func (m *Manager) HasProject(project string) bool { return m.countRecords(projec
 // Purge deletes the records of a project's databases, whose data must be gone.
 func (m *Manager) Purge(project string) error {
 	names := slices.Collect(maps.Keys(m.records.All()))
-	return m.records.Delete(slices.DeleteFunc(names, func(name string) bool { return app.ProjectOf(name) != project })...)
+	return m.forget(slices.DeleteFunc(names, func(name string) bool { return app.ProjectOf(name) != project })...)
 }
 
 // Fork gives the new fork p the records of the databases among its apps, which don't exist yet. In an empty fork, the databases get new
@@ -141,6 +143,68 @@ func (m *Manager) Refresh(ctx context.Context, p app.Project, apps []app.App) ([
 			}
 		}
 		apps[i] = a
+	}
+	return apps, nil
+}
+
+// CheckForkAt reports whether a volume is the current one of a database with point-in-time recovery. If so, the error is that of
+// CheckMoment.
+func (m *Manager) CheckForkAt(key app.VolumeKey, at time.Time) (hasArchive bool, err error) {
+	s, missing := m.load(key.App)
+	if _, isOn := m.archives.Get(key.App); !isOn || missing != nil || s.Versions[0].Key(key.App) != key {
+		return false, nil
+	}
+	return true, m.CheckMoment(key.App, at)
+}
+
+// ForkAt restores the moment p.Fork.Source.At to the empty volumes of those databases among apps whose parents have an archive for it.
+// run replaces the fork's apps, and starts the new ones. ForkAt modifies and returns apps, which get the versions that wrote that data.
+func (m *Manager) ForkAt(
+	ctx context.Context, p app.Project, apps []app.App, run func(app.App) error, step func(string),
+) ([]app.App, error) {
+	at := p.Fork.Source.At
+	for i, a := range apps {
+		short, _ := app.SplitName(a.Name)
+		parent, missing := m.load(app.JoinName(short, p.Fork.Parent))
+		if !a.IsDatabase() || missing != nil {
+			continue
+		}
+		original := parent.Versions[0].Key(parent.status.App.Name)
+		isPlanned := slices.ContainsFunc(p.Fork.Data, func(d app.ForkedData) bool { return d.From.Volume == original && d.FromArchive })
+		if !isPlanned {
+			continue
+		}
+
+		step("Restoring " + original.App + " as of " + at.Format(app.MomentLayout))
+		src, err := m.openSource(ctx, parent, at, p.Fork.Purpose == app.ForkDrill)
+		if err != nil {
+			return nil, err
+		}
+		if err := src.checkReadable(original.App); err != nil {
+			return nil, err
+		}
+
+		v := src.Version
+		v.Volume = original.Name
+		rec, _ := m.records.Get(a.Name)
+		if err := m.save(a.Name, rec.withCurrent(v)); err != nil {
+			return nil, err
+		}
+		apps[i] = serving(parent.template, a, v, &change{Args: a.Args})
+
+		idle := recovering(parent.template, a, v, &change{})
+		idle.Stopped = false
+		idle.Instances = 1
+		if err := run(idle); err != nil {
+			return nil, err
+		}
+		s, err := m.load(a.Name)
+		if err != nil {
+			return nil, err
+		}
+		if err := m.recoverIn(ctx, s, src, at, step); err != nil {
+			return nil, fmt.Errorf("restore %s: %w", original.App, err)
+		}
 	}
 	return apps, nil
 }

@@ -32,12 +32,46 @@ type version struct {
 
 // A change has what Manager.settle needs. While there is one, Versions[0] decides what the app runs. Otherwise, the app does.
 type change struct {
-	From    string   `json:"from"`              // the volume that was in use before
+	From    string   `json:"from"`              // the volume that was in use before; empty while a new database is being filled
 	Args    []string `json:"args,omitempty"`    // the app's usual arguments
 	Scratch []string `json:"scratch,omitempty"` // volumes that only have copies of data, and are deleted in the end
 
 	To      version `json:"to,omitzero"`        // the version that is being filled, if any
 	StoreID string  `json:"store_id,omitempty"` // Config.StoreID when that began
+
+	Usual *startup `json:"usual,omitempty"` // set for a restore to a point in time, during which the app runs no server
+}
+
+// A startup has the parts of an app that start, check and stop its server.
+type startup struct {
+	Command   []string   `json:"command,omitempty" secret:"command"`
+	Check     app.Check  `json:"check"`
+	Startup   *app.Check `json:"startup,omitempty"`
+	Readiness *app.Check `json:"readiness,omitempty"`
+	PostStart []app.Hook `json:"post_start,omitempty"`
+
+	StopSignal string `json:"stop_signal,omitempty"`
+}
+
+func (s startup) applyTo(a *app.App) {
+	a.Command = s.Command
+	a.Check = s.Check
+	a.Startup = s.Startup
+	a.Readiness = s.Readiness
+	a.PostStart = s.PostStart
+	a.StopSignal = s.StopSignal
+}
+
+// newRewind returns the change in which the app a, which has used the volume from, gets the data of a point in time.
+func newRewind(from string, a app.App) *change {
+	usual := &startup{a.Command, a.Check, a.Startup, a.Readiness, a.PostStart, a.StopSignal}
+	return &change{From: from, Args: a.Args, Usual: usual}
+}
+
+// filled returns c as it is once its new volume has the data.
+func (c *change) filled() *change {
+	scratch := slices.DeleteFunc(slices.Clone(c.Scratch), func(volume string) bool { return volume == c.To.Volume })
+	return &change{From: c.From, Args: c.Args, Scratch: scratch, Usual: c.Usual}
 }
 
 // inStore returns r as it applies in a store. If the store was restored from a backup that was made during an upgrade,
@@ -45,7 +79,7 @@ type change struct {
 func (r record) inStore(id string) record {
 	if c := r.Change; c != nil && c.To.Volume != "" && c.StoreID != id {
 		r = r.withCurrent(c.To).withCurrent(r.Versions[0])
-		r.Change = &change{From: c.From, Args: c.Args, Scratch: c.Scratch[:1]}
+		r.Change = c.filled()
 	}
 	return r
 }
@@ -102,6 +136,9 @@ func serving(t *database.Template, a app.App, v version, c *change) app.App {
 	a.Digest = v.Digest
 	a.ImagePlatforms = v.Platforms
 	a.Args = c.Args
+	if c.Usual != nil {
+		c.Usual.applyTo(&a)
+	}
 
 	a.Volumes = slices.DeleteFunc(slices.Clone(a.Volumes), func(m app.Volume) bool { return m.Path == app.UpgradeDir })
 	for i, m := range a.Volumes {
@@ -121,4 +158,22 @@ func transferring(t *database.Template, a app.App, v version, c *change) app.App
 	a.Args = slices.Concat(c.Args, t.LocalOnly)
 	a.Volumes = append(a.Volumes, app.Volume{Source: c.Scratch[0], Path: app.UpgradeDir})
 	return a
+}
+
+// recovering returns a as it runs while the volume of a version is filled for a point in time: without a server, and with the volume
+// that it has used before.
+func recovering(t *database.Template, a app.App, v version, c *change) app.App {
+	a = serving(t, a, v, c)
+	a.Args = nil
+	idle := startup{
+		Command:    []string{"sh", "-c", fmt.Sprintf("exec sleep %.0f", app.MaxTaskTimeout.Seconds())}, // it ignores a fork's arguments
+		StopSignal: "SIGKILL",
+		Check:      app.Check{Type: app.CheckNone},
+		Readiness:  &app.Check{Type: app.CheckNone},
+	}
+	idle.applyTo(&a)
+	if c.From != "" {
+		a.Volumes = append(a.Volumes, app.Volume{Source: c.From, Path: app.UpgradeDir, ReadOnly: true})
+	}
+	return a.WithDefaults()
 }

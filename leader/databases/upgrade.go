@@ -37,7 +37,7 @@ type goal struct {
 	Trial string `json:"trial,omitempty"` // the unique name of a task that may be left
 }
 
-var recovery = operations.Recovery[goal]{Kinds: []app.OperationKind{app.OperationUpgrade}}
+var recovery = operations.Recovery[goal]{Kinds: []app.OperationKind{app.OperationUpgrade, app.OperationRewind}}
 
 // Upgrade implements server.Databases.
 func (m *Manager) Upgrade(ctx context.Context, name, image string, check server.AppCheck, step func(string)) error {
@@ -93,7 +93,7 @@ func (m *Manager) RollBack(ctx context.Context, name, volume string, step func(s
 		volumes := m.volumesOf(name)
 		kept := s.kept(volumes)
 		if len(kept) == 0 {
-			return app.Invalid("%s has no data from before an upgrade: 'ltc service import %[1]s --undo' undoes an import, "+
+			return app.Invalid("%s has no data from before an upgrade or a restore: 'ltc service import %[1]s --undo' undoes an import, "+
 				"and 'ltc volume snapshots %[1]s' lists its snapshots", name)
 		}
 		if kept = slices.DeleteFunc(kept, func(v version) bool { return volume != "" && v.Volume != volume }); len(kept) == 0 {
@@ -104,6 +104,7 @@ func (m *Manager) RollBack(ctx context.Context, name, volume string, step func(s
 			return app.Conflict("volume %s is unavailable on cell %s: try again when it's back", v.VolumeKey, v.Cell)
 		}
 
+		m.catchUp(ctx, s)
 		s.Change = cmp.Or(s.Change, &change{From: s.Versions[0].Volume, Args: s.status.App.Args})
 		if err := m.cfg.Images.CheckKept(ctx, serving(s.template, s.status.App, kept[0], s.Change)); err != nil {
 			return err
@@ -173,6 +174,7 @@ func (m *Manager) transfer(ctx context.Context, s service, to version, step func
 		return err
 	}
 
+	m.catchUp(ctx, s)
 	s.Change = c
 	if err := m.save(name, s.record); err != nil {
 		return err
@@ -211,7 +213,7 @@ func (m *Manager) transfer(ctx context.Context, s service, to version, step func
 		return err
 	}
 
-	s.Change = &change{From: c.From, Args: c.Args, Scratch: c.Scratch[:1]}
+	s.Change = c.filled()
 	return m.save(name, s.withCurrent(to))
 }
 
@@ -221,6 +223,10 @@ func (m *Manager) settle(ctx context.Context, name string, step func(string)) er
 	s, err := m.load(name)
 	if err := cmp.Or(err, ctx.Err()); err != nil || s.Change == nil {
 		return err
+	}
+
+	if s.Change.From == "" {
+		return m.abandon(ctx, s)
 	}
 
 	current := s.Versions[0]
@@ -235,7 +241,8 @@ func (m *Manager) settle(ctx context.Context, name string, step func(string)) er
 
 	now, err := m.cfg.Scheduler.Status(name)
 	mayGoBack := now.App.Rollout != nil && !now.App.Rollout.Ended() && now.App.DesiredInstances() > 0
-	if err != nil || ctx.Err() != nil || mayGoBack || now.App.IsUpgrading() {
+	isIdle := s.Change.Usual != nil && !slices.Equal(now.App.Command, s.Change.Usual.Command)
+	if err != nil || ctx.Err() != nil || mayGoBack || isIdle || now.App.IsUpgrading() {
 		busy := errBusy(name)
 		return cmp.Or(err, failure, busy)
 	}
@@ -277,7 +284,11 @@ func (m *Manager) start(ctx context.Context, name string, edit func(app.App) app
 	if err != nil {
 		return nil, err
 	}
+	return m.awaitServer(ctx, s.template, a)
+}
 
+// awaitServer waits until the revision of a is ready.
+func (m *Manager) awaitServer(ctx context.Context, t *database.Template, a app.App) (*database.Server, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, startLimit, fmt.Errorf("%s wasn't ready after %v", a.Image, startLimit))
 	defer cancel()
 
@@ -286,11 +297,11 @@ func (m *Manager) start(ctx context.Context, name string, edit func(app.App) app
 		ready, err = readyInstance(now, a)
 		return ready != nil, err
 	}
-	if err := rollout.Await(ctx, m.cfg.Scheduler, judge, name); err != nil {
+	if err := rollout.Await(ctx, m.cfg.Scheduler, judge, a.Name); err != nil {
 		return nil, err
 	}
 
-	return m.serverIn(a, s.template, *ready), nil
+	return m.serverIn(a, t, *ready), nil
 }
 
 // readyInstance returns the instance that runs the revision of a, nil if that takes longer, or why there won't be one.
@@ -335,8 +346,12 @@ func (m *Manager) adoptChange(name string) {
 	if err != nil || s.Change == nil {
 		return
 	}
-	wanted := cmp.Or(s.Change.To.Volume, s.Versions[0].Volume)
-	recovery.Adopt(m.cfg.Operations, server.OnDatabase(name), goal{Name: name, Volume: wanted})
+
+	spec := server.OnDatabase(name)
+	if s.Change.Usual != nil {
+		spec.Kind = app.OperationRewind
+	}
+	recovery.Adopt(m.cfg.Operations, spec, goal{Name: name, Volume: cmp.Or(s.Change.To.Volume, s.Versions[0].Volume)})
 }
 
 // finishChange is the settler of recovery.
@@ -360,6 +375,9 @@ func (m *Manager) finishChange(ctx context.Context, _ app.Operation, g goal) err
 	}
 
 	s, err := m.load(g.Name)
+	if errors.Is(err, app.ErrNotFound) {
+		return fmt.Errorf("it was undone, so there is no database %s", g.Name)
+	}
 	if err != nil {
 		return err
 	}

@@ -28,6 +28,10 @@ func (m *Manager) Refresh(ctx context.Context, name string, source app.ForkSourc
 	if err := source.Validate(); err != nil {
 		return app.ForkStatus{}, err
 	}
+	if !source.At.IsZero() {
+		return app.ForkStatus{}, app.Invalid("only a new fork can have the data of a point in time: use 'ltc fork add %s NAME --at TIME'",
+			p.Fork.Parent)
+	}
 	if p.Fork.Source.Empty || !source.HasData() {
 		return app.ForkStatus{}, app.Invalid("only a fork with its parent's secrets can be refreshed, and only with data: "+
 			"remove %s, and create it again", name)

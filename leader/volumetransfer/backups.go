@@ -40,6 +40,9 @@ type BackupConfig struct {
 	// DescribeDatabase returns the zero value unless a volume is the current one of a managed database.
 	DescribeDatabase func(app.VolumeKey) app.DatabaseBackup
 
+	// CheckForkAt reports whether a volume belongs to a database with point-in-time recovery, and then why that can't restore a moment.
+	CheckForkAt func(app.VolumeKey, time.Time) (hasArchive bool, err error)
+
 	Emit func(app.Event)
 	Log  *slog.Logger
 }
@@ -72,6 +75,9 @@ func OpenBackups(cfg BackupConfig) (*Backups, error) {
 	b.upkeeps.PerKey = 2
 	return b, err
 }
+
+// Repositories returns the store of the backups.
+func (b *Backups) Repositories() *volumebackup.Store { return b.repos }
 
 // publish tells the scheduler when everything was last backed up.
 func (b *Backups) publish() {

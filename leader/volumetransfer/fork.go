@@ -30,12 +30,13 @@ type Forked struct {
 // reserved; see volumes.StagingKey.
 type forkJob struct {
 	*Backups
-	project app.Project
-	items   []*volumes.ForkItem
-	parts   []*forkPart
-	at      time.Time
-	notes   []string
-	cleanup []func()
+	project  app.Project
+	items    []*volumes.ForkItem
+	archived []app.ForkedData // the databases that aren't among the items, because they are restored from their archives
+	parts    []*forkPart
+	at       time.Time
+	notes    []string
+	cleanup  []func()
 
 	mu       sync.Mutex // guards the fields below
 	progress func(string)
@@ -70,7 +71,10 @@ func (b *Backups) Fork(ctx context.Context, p app.Project, progress func(string)
 	}
 
 	j.advise()
-	result := Forked{At: j.at, Notes: j.notes}
+	result := Forked{Data: j.archived, At: j.at, Notes: j.notes}
+	if len(j.archived) > 0 {
+		result.At = p.Fork.Source.At.UTC()
+	}
 	for _, item := range j.items {
 		result.Data = append(result.Data, item.ForkedData)
 	}

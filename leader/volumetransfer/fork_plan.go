@@ -23,12 +23,21 @@ type forkPart struct {
 // planFork decides where each volume of a fork comes from, and where it goes. Volumes that start empty get no part.
 func (b *Backups) planFork(ctx context.Context, p app.Project) (*forkJob, error) {
 	j := &forkJob{Backups: b, project: p, items: b.vc.volumes.ForkItems(p)}
-	source := p.Fork.Source
+	if at := p.Fork.Source.At; !at.IsZero() {
+		if err := j.chooseMoment(ctx, at); err != nil {
+			return nil, err
+		}
+	}
+
+	source := j.project.Fork.Source
 	backups, err := j.listBackups(ctx)
 	if err != nil {
 		return nil, err
 	}
 
+	if at := p.Fork.Source.At; !at.IsZero() {
+		backups = upTo(at, backups)
+	}
 	if source.Backup == app.LatestBackup {
 		backups = j.upToCommonMoment(backups)
 	}
@@ -66,6 +75,70 @@ func (b *Backups) planFork(ctx context.Context, p app.Project) (*forkJob, error)
 		j.note("the fork has the current content of %s, which the snapshot or backup doesn't include", strings.Join(current, ", "))
 	}
 	return j, j.place()
+}
+
+// chooseMoment sets aside the databases that have an archive, and makes the job's source the newest snapshot or backup of the other data
+// up to a time.
+func (j *forkJob) chooseMoment(ctx context.Context, at time.Time) error {
+	if at.After(time.Now().Add(time.Minute)) {
+		return app.Invalid("%s is in the future: leave out --at to fork the current data", at.Format(app.MomentLayout))
+	}
+
+	var others []*volumes.ForkItem
+	var ids, sources, names []string // of the data that can have changed
+	for _, item := range j.items {
+		hasArchive, err := j.cfg.CheckForkAt(item.From.Volume, at)
+		if err != nil {
+			return err
+		}
+		if hasArchive {
+			item.FromArchive = true
+			j.archived = append(j.archived, item.ForkedData)
+			continue
+		}
+
+		others = append(others, item)
+		if !item.Static && item.Cell != "" {
+			ids = append(ids, item.Original.ID)
+			sources = append(sources, j.backupSource(item))
+			names = append(names, item.From.String())
+		}
+	}
+
+	j.items = others
+	j.project.Fork = new(*j.project.Fork)
+	f := j.project.Fork
+	f.Source = app.ForkSource{}
+	if len(names) == 0 {
+		return nil
+	}
+
+	f.Source.Backup = app.LatestBackup
+	backups, err := j.listBackups(ctx)
+	if err != nil {
+		return err
+	}
+	taken, kind := fork.CommonMoment(f.Parent, sources, upTo(at, backups)), "backup"
+
+	own := slices.DeleteFunc(j.vc.volumes.List(), func(v app.VolumeStatus) bool { return !slices.Contains(ids, v.ID) })
+	snapshot, err := app.ChooseSnapshot(own, at)
+	isComplete := err == nil && len(snapshot.Without) == 0 && !slices.Contains(ids, "")
+	if isComplete && snapshot.At.After(taken) {
+		taken, kind = snapshot.At, "snapshot"
+		f.Source = app.ForkSource{Snapshot: snapshot.Name}
+	}
+
+	if taken.IsZero() {
+		return app.Invalid("there is no snapshot or backup of %s from %s or earlier: choose another time, or leave that data out with "+
+			"'ltc fork settings %s --skip NAME'", strings.Join(names, ", "), at.Format(app.MomentLayout), f.Parent)
+	}
+	j.note("the data in %s is from the %s of %s", strings.Join(names, ", "), kind, taken.In(at.Location()).Format(app.MomentLayout))
+	return nil
+}
+
+// upTo returns the backups that aren't newer than a time.
+func upTo(at time.Time, all []app.VolumeBackup) []app.VolumeBackup {
+	return slices.DeleteFunc(slices.Clone(all), func(b app.VolumeBackup) bool { return b.At.After(at) })
 }
 
 func (j *forkJob) place() error {

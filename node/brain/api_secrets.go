@@ -78,10 +78,21 @@ func (l *leader) openServices() (err error) {
 		CheckEntry: l.checkEntry,
 		Operations: l.operations,
 		BackUp:     l.backups.BackUpAsPlanned,
+
+		ReadArchive: l.backups.ReadArchiveDir,
+		Offsite:     l.backups.Repositories(),
+		Lagging:     l.laggingForArchives,
+		Log:         l.log.With("part", "databases"),
 	})
 	if err != nil {
 		return err
 	}
 	l.sched.Volumes().SetDatabases(l.databases)
 	return nil
+}
+
+// laggingForArchives implements databases.Config.Lagging.
+func (l *leader) laggingForArchives() []string {
+	brains, _ := l.quorum.Brains() // the cells matter most, since they would copy an archive to a fork
+	return app.Lagging(app.ArchiveProtocol, brains, l.sched.Cells())
 }

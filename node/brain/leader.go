@@ -289,6 +289,7 @@ func (l *leader) addParts(g *run.Group) {
 	}
 
 	g.Add("routers", l.trackRouters)
+	g.Add("archives of databases", l.databases.Run)
 	g.Add("restore drills", l.drills.Run) // stops before the parts that it needs, or that would count as a failure
 	g.Add("alerts", l.alerts.Run)
 	g.Add("owners", l.owners.Run)

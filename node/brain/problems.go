@@ -35,6 +35,7 @@ func (l *leader) nodeProblems() []app.Problem {
 	all := slices.Concat(l.failures.Problems(now), l.ingress.Problems(), l.dns01Problems(), l.sched.CellProblems(), l.backups.Problems())
 	all = append(all, l.followProblems(now)...)
 	all = append(all, l.drills.Problems()...)
+	all = append(all, l.databases.Problems(now)...)
 	all = append(all, l.operations.Problems(now)...)
 	all = append(all, l.alerts.Problems()...)
 	all = append(all, l.failedLogins.Problems(now)...)

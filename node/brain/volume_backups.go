@@ -6,6 +6,7 @@ import (
 	"io"
 	"maps"
 	"path/filepath"
+	"time"
 
 	"lattice/api"
 	"lattice/app"
@@ -38,6 +39,7 @@ func (l *leader) openBackups() error {
 		Operations:       l.operations,
 		ResolveLocation:  l.resolveBackupLocation,
 		DescribeDatabase: func(key app.VolumeKey) app.DatabaseBackup { return l.databases.Describe(key) },
+		CheckForkAt:      func(key app.VolumeKey, at time.Time) (bool, error) { return l.databases.CheckForkAt(key, at) },
 		WriteState: func(ctx context.Context, w io.Writer) ([]string, error) {
 			return backup.WriteState(ctx, l.cfg, l.version, l.store.Snapshot, w)
 		},

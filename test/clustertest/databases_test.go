@@ -32,7 +32,7 @@ type databaseCluster struct {
 
 	server                    atomic.Pointer[clustertest.Process] // the last one that has started
 	unready, badLoad, crashes atomic.Bool
-	badSchema                 atomic.Bool
+	badSchema, badArchive     atomic.Bool
 }
 
 func addDatabasePrograms(t *testing.T, cluster *clustertest.Cluster) *databaseCluster {
@@ -51,8 +51,12 @@ func addDatabasePrograms(t *testing.T, cluster *clustertest.Cluster) *databaseCl
 	})
 	c.Program("/bin/sh", func(*clustertest.Process) int { return exitCode[c.unready.Load()] })
 	c.Program("sh", func(p *clustertest.Process) int {
+		if isKnown, err := c.runArchiveCommand(p); isKnown {
+			return exitCode[err != nil]
+		}
+
 		switch {
-		case slices.Contains(p.Args, "trial"):
+		case slices.Contains(p.Args, "trial"), strings.HasPrefix(p.Args[2], "exec sleep"):
 			p.Sleep(app.MaxTaskTimeout)
 		case slices.Contains(p.Args, "try_schema"):
 			return exitCode[!p.Sleep(time.Second) || c.badSchema.Load()]
@@ -89,6 +93,7 @@ func rowsIn(p *clustertest.Process, dir string) string {
 
 func (c *databaseCluster) write(rows string) {
 	must(0, os.WriteFile(rowsIn(c.server.Load(), dataDir), []byte(rows), 0o600))(c.t)
+	must(0, logWrite(rowsIn(c.server.Load(), dataDir), rows))(c.t)
 }
 
 func newDatabaseCluster(t *testing.T) (*databaseCluster, *clustertest.Node) {

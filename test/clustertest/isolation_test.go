@@ -69,6 +69,8 @@ var validBodies = map[string]string{
 	"POST /forks/:name/refresh":                      `{}`,
 	"DELETE /forks/:name":                            ``,
 	"POST /services/:name/upgrade":                   `{"image": "18"}`,
+	"POST /services/:name/restore":                   `{"at": "2000-01-01T00:00:00Z", "as": "loot"}`,
+	"PUT /services/:name/recovery":                   `{"on": false}`,
 	"POST /services/:name/password":                  ``,
 	"POST /services/:name/rollback":                  ``,
 	"POST /tasks":                                    `{"name": "NAME", "replace": "finished", "spec": {"image": "cluster/shop/web"}}`,

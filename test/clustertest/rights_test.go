@@ -154,6 +154,8 @@ admin editor shop-editor:
 	POST /services/:name/upgrade
 	POST /services/:name/rollback
 	POST /services/:name/password
+	POST /services/:name/restore
+	PUT /services/:name/recovery
 	POST /apps/:name/import
 	PUT /apps/:name/services/:service
 	DELETE /apps/:name/services/:service

@@ -100,12 +100,14 @@ func (h *hostImage) serve(script, port, volume string, env ...string) {
 }
 
 func (h *hostImage) addPostgres(bin, major string) {
-	for _, name := range strings.Fields("initdb psql pg_isready pg_dump pg_dumpall pg_restore") {
+	for _, name := range strings.Fields("initdb psql pg_isready pg_dump pg_dumpall pg_restore pg_basebackup pg_waldump") {
 		h.programs = append(h.programs, bin+name)
 	}
 	for _, name := range strings.Fields("plpgsql dict_snowball libpqwalreceiver pgoutput unaccent") {
 		h.programs = append(h.programs, bin+"../lib/"+name+".so")
 	}
+
+	h.programs = append(h.programs, existing("/usr/bin/zstd", "/usr/bin/nice")...) // archives can do without them
 
 	h.trees = []string{"/usr/share/postgresql/" + major, "/usr/share/zoneinfo/UTC"}
 	if !strings.HasPrefix(bin, "/usr/") { // from conda-forge

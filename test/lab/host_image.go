@@ -21,8 +21,8 @@ import (
 )
 
 // applets are the commands that BusyBox provides in each image.
-const applets = `awk base64 cat chown cp cut date dd df du env find grep head httpd id ln ls md5sum mkdir mktemp mv rm sed setsid sh sleep
-	sort start-stop-daemon su sync tail tar touch tr truncate uniq wc xargs`
+const applets = `awk base64 cat chown cp cut date dd df du env find grep gzip head httpd id ln ls md5sum mkdir mktemp mv rm sed setsid
+	sh sleep sort start-stop-daemon stat su sync tail tar touch tr truncate uniq wc xargs`
 
 // A hostImage describes an image that is made of this machine's files and BusyBox.
 type hostImage struct {

@@ -103,6 +103,8 @@ end_import() {
 	}
 }
 
+subject='the dump'
+
 # check_room fails unless $1 KiB fit beside the data, with a reserve: a full volume would stop the server. Its size limit
 # is in $LATTICE_LIMIT, because df doesn't show it.
 check_room() {
@@ -110,7 +112,7 @@ check_room() {
 	if [ "$LATTICE_LIMIT" != 0 ]; then
 		used=$(du -sk "$data" 2>/dev/null | sed 's/[^0-9].*//')
 		has_reserve "$LATTICE_LIMIT" $((LATTICE_LIMIT - ${used:-0} - $1)) ||
-			die "The dump doesn't fit beside the current data. Raise the limit with 'ltc volume set $LATTICE_APP --size SIZE'."
+			die "There is no room for $subject beside the current data. Raise the limit with 'ltc volume set $LATTICE_APP --size SIZE'."
 	fi
 
 	# A volume with snapshots is a sparse file, whose own free space says nothing about the disk. The container's root is on that disk.
@@ -120,7 +122,7 @@ check_room() {
 	expected=$((disk_at_first - volume_at_first + in_volume))
 	[ "$expected" -ge "$on_disk" ] || on_disk=$expected
 	if ! has_reserve "$(size_in "$data")" $((in_volume - $1)) || ! has_reserve "$(size_in /)" $((on_disk - $1)); then
-		die "The disk has no room for the dump beside the current data."
+		die "The disk has no room for $subject beside the current data."
 	fi
 }
 

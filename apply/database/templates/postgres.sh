@@ -15,7 +15,11 @@ sql() {
 		psql -XqAt -v ON_ERROR_STOP=1 -v db="$database" -d template1 "$@"
 }
 
-data_dir() { sql -c 'SHOW data_directory'; }
+# data_dir includes the archive for point-in-time recovery, if there is one.
+data_dir() {
+	pgdata=$(sql -c 'SHOW data_directory')
+	if [ -d "$pgdata/../.lattice-archive" ]; then echo "${pgdata%/*}"; else echo "$pgdata"; fi
+}
 
 shell() { exec psql "$@"; }
 

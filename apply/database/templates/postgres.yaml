@@ -21,6 +21,7 @@ x-template:
   has_schema: true
   dumps_older_versions: true
   certificate_variable: SERVER_CERTIFICATE
+  recovery: {commands: postgres-archive.sh, since: 13, user: postgres}
   # A fork has no standbys, archive or publishers. Its commits would wait for them, and its WAL would pile up.
   in_forks:
     - args: [--synchronous_standby_names=, --archive_mode=off]

@@ -1,0 +1,292 @@
+# shellcheck shell=sh disable=SC2154
+# PostgreSQL's point-in-time recovery; see archive.go for the files. This follows common.sh and postgres.sh.
+#
+# A replication slot keeps the WAL in the server until archive_wal has copied it. The server never waits for that.
+
+slot=lattice_archive
+segment_bytes=16777216
+mark='# for point-in-time recovery'
+work=$LATTICE_VOLUME/.lattice-recovery
+subject='the restored data'
+
+nice=$(command -v nice || true)
+format=gz
+! command -v zstd >/dev/null || format=zst
+
+compress() {
+	if [ $format = zst ]; then $nice zstd -q -1 --single-thread; else $nice gzip -1; fi
+}
+
+# decompress prints the file $2, which has the format $1.
+decompress() {
+	if [ "$1" = zst ]; then zstd -qdc; else gzip -dc; fi <"$2"
+}
+
+segment_name() { printf '%s%08X%08X' "$timeline" $(($1 / 256)) $(($1 % 256)); }
+
+# commit gives the finished file $1 its name, $2. The directory still has to be synced.
+commit() { sync "$1" && mv "$1" "$2"; }
+
+# free_kib prints what the volume can still take.
+free_kib() {
+	{
+		free_in "$LATTICE_VOLUME"
+		free_in /
+		[ "$LATTICE_LIMIT" = 0 ] || echo $((LATTICE_LIMIT - $(du -sk "$LATTICE_VOLUME" 2>/dev/null | sed 's/[^0-9].*//')))
+	} | sort -n | head -n 1
+}
+
+list_archive() { [ ! -d "$1" ] || ls -ln "$1" | awk '/^-/ { print "file", $5, $9 }'; }
+
+# read_state sets variables. All that was committed by $until, even without synchronous_commit, ends before $flushed.
+read_state() {
+	state=$(sql -F ' ' <<-EOF
+		SELECT floor(extract(epoch FROM now())) - 1, ceil(extract(epoch FROM pg_postmaster_start_time())),
+			(SELECT to_hex(system_identifier) FROM pg_control_system()), left(pg_walfile_name(lsn), 8), lsn - '0/0',
+			coalesce((SELECT restart_lsn - '0/0' FROM pg_replication_slots WHERE slot_name = '$slot' AND wal_status <> 'lost'), 0),
+			(SELECT setting FROM pg_settings WHERE name = 'wal_segment_size'), current_setting('max_slot_wal_keep_size'),
+			(SELECT sum(pg_database_size(oid)) FROM pg_database), current_setting('data_directory')
+		FROM pg_current_wal_flush_lsn() lsn
+	EOF
+	)
+	read -r until started system timeline flushed retained segment_size slot_limit database_bytes data <<-EOF
+		$state
+	EOF
+}
+
+# archive_wal copies the new WAL, and extends the span of the tenure $1. It lists the archive even if that has failed.
+archive_wal() {
+	read_state
+	free=$(free_kib)
+	copy_wal "$1" 2>&1 >/dev/null | sed 's/^/problem /'
+	printf 'server %s-%s %s %s %s\n' "$system" "$timeline" "$flushed" "$database_bytes" "$(free_kib)"
+	list_archive "$LATTICE_ARCHIVE"
+}
+
+copy_wal() {
+	[ "$segment_size" = $segment_bytes ] || die "Only WAL segments of 16 MB can be archived."
+	reserve=262144
+	[ "$LATTICE_LIMIT" = 0 ] || [ $((LATTICE_LIMIT / 8)) -ge $reserve ] || reserve=$((LATTICE_LIMIT / 8))
+	need_room
+	open_archive
+	limit_slot
+	[ "$retained" != 0 ] || create_slot
+
+	number=$((retained / segment_bytes))
+	while [ $((number * segment_bytes)) -lt "$flushed" ]; do
+		copy_segment $number
+		number=$((number + 1))
+		[ $((number % 4)) != 0 ] || { free=$(free_kib) && need_room; }
+	done
+
+	for span in "$system-$timeline"*"-$1.span"; do
+		[ ! -e "$span" ] || started=$(echo "$span" | cut -d - -f 5)
+	done
+	sync .
+	touch "$(printf '%s-%s-%s-%X-%s-%s.span' "$system" "$(segment_name $((flushed / segment_bytes)))" "$until" "$flushed" "$started" "$1")"
+	[ "$retained" = "$flushed" ] || sql -c "SELECT pg_replication_slot_advance('$slot', '$(printf %X/%X $((flushed >> 32)) $((flushed & 0xFFFFFFFF)))')"
+}
+
+# need_room gives up the WAL that is waiting rather than fill the disk. That leaves a gap.
+need_room() {
+	[ "$free" -lt $reserve ] || return 0
+	drop_slot
+	die "Only $((free / 1024)) MiB are free, which the database needs for itself."
+}
+
+# open_archive enters the archive, and deletes what interrupted commands have left there.
+open_archive() {
+	[ -d "$LATTICE_ARCHIVE" ] || mkdir -m 700 "$LATTICE_ARCHIVE"
+	cd "$LATTICE_ARCHIVE" || exit
+	[ "$(stat -c %u .)" = "$(stat -c %u "$data")" ] || chown "$(stat -c %u "$data")" .
+	for file in .*.part; do
+		[ -e "/proc/$(echo "$file" | cut -d . -f 2)" ] || rm -f "$file"
+	done
+	trap 'rm -f .$$.part .$$.*.part' EXIT
+}
+
+# limit_slot has the server drop the slot before that holds more than a quarter of the free space, as when no leader runs.
+limit_slot() {
+	mib=64
+	while [ $((mib * 2 * 1024 * 4)) -le "$free" ]; do
+		mib=$((mib * 2))
+	done
+	set_limit "max_slot_wal_keep_size = ${mib}MB $mark"
+}
+
+# set_limit makes $1 our line in postgresql.conf, or removes that. It's the first line, so that the user's own setting wins.
+set_limit() {
+	conf=$data/postgresql.conf
+	[ "$(grep -F "$mark" "$conf")" != "$1" ] || return 0
+	cp -p "$conf" "$conf.new"
+	{ [ -z "$1" ] || echo "$1"; grep -vF "$mark" "$conf"; } >"$conf.new"
+	commit "$conf.new" "$conf"
+	sql -c 'SELECT pg_reload_conf(), pg_sleep(0.2)' >/dev/null
+}
+
+drop_slot() { sql -c "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = '$slot'" >/dev/null; }
+
+create_slot() {
+	drop_slot
+	read_state
+	[ "$slot_limit" != -1 ] || die "Set max_slot_wal_keep_size in the server, or its WAL could fill the disk."
+	sql -c "SELECT pg_create_physical_replication_slot('$slot', true)"
+	read_state
+}
+
+# copy_segment archives what is flushed of the segment with the number $1. The server renames a segment before it reuses the file.
+copy_segment() {
+	name=$(segment_name "$1")
+	end=$((($1 + 1) * segment_bytes))
+	[ $end -le "$flushed" ] || end=$flushed
+	suffix=$(printf %X.wal $end)
+	for file in "$system-$name"-*-"$suffix".*; do
+		[ ! -e "$file" ] || return 0
+	done
+
+	segment=$data/pg_wal/$name
+	written=$until
+	[ $((end % segment_bytes)) != 0 ] || written=$(stat -c %Y "$segment")
+	{ head -c $((end - $1 * segment_bytes)) "$segment" || touch .$$.failed.part; } | compress >.$$.part
+	[ -e "$segment" ] && [ ! -e .$$.failed.part ] || die "The WAL segment $name can't be read."
+	commit .$$.part "$system-$name-$written-$suffix.$format"
+}
+
+# take_base archives a base backup of less than $1 bytes. A commit follows it, so that every restore from it has one to stop at.
+take_base() {
+	read_state
+	open_archive
+	{ $nice pg_basebackup -w -D - -Ft -X none -c fast --no-manifest 2>.$$.log.part && touch .$$.read.part; } |
+		{ compress && touch .$$.packed.part; } | head -c "$1" >.$$.part
+	[ "$(stat -c %s .$$.part)" -lt "$1" ] || die "There is no room for a base backup: it needs more than $(($1 / 1048576)) MiB."
+	[ -e .$$.read.part ] && [ -e .$$.packed.part ] || die "pg_basebackup failed: $(grep -v NOTICE .$$.log.part | tail -n 3)"
+
+	start=$(decompress $format .$$.part 2>/dev/null | head -c 1024 | tr -d '\0' | sed -n 's/.*START WAL LOCATION: .* (file \(.*\))$/\1/p')
+	[ -n "$start" ] || die "The base backup has no label."
+	sql -c 'SET synchronous_commit = local' -c "SELECT pg_logical_emit_message(true, 'lattice', 'base backup')" >/dev/null
+	read_state
+	commit .$$.part "$(printf '%s-%s-%s-%X.base.%s' "$system" "$start" $((until + 2)) "$flushed" $format)"
+	sync .
+}
+
+# These two take the names of files from their input.
+remove_files() { cd "$LATTICE_ARCHIVE" && xargs rm -f; }
+# shellcheck disable=SC2046
+print_files() { cd "$LATTICE_ARCHIVE" && exec tar -cf - $(cat); }
+
+stop_archiving() {
+	read_state
+	drop_slot
+	set_limit ''
+	rm -rf "$LATTICE_ARCHIVE"
+}
+
+# The rest runs where there is no server. The data only gets to PGDATA when it's complete: a server that resumed an interrupted recovery
+# would replay all WAL that it finds.
+
+# begin_recovery unpacks its input for the user $1.
+begin_recovery() {
+	[ ! -e "$PGDATA" ] || die "The volume already has data."
+	rm -rf "$work"
+	mkdir -p "$work/files"
+	data=$work
+	exec 3<&0
+	within_room receive_files
+	chown -R "$1" "$work"
+}
+
+receive_files() { exec tar -xof - -C "$work/files" <&3; }
+
+# recover restores the moment $2, in UTC, from files in the directory $1. Its input names a base backup, and then the WAL in order.
+recover() {
+	files=$1
+	data=$work
+	cd "$work" || exit
+	read -r base
+	cat >segments
+	target=$(find_target "$2")
+	[ -n "$target" ] || die "The WAL has no commit before that time."
+
+	mkdir -m 700 pgdata
+	within_room unpack_base
+	within_room replay
+}
+
+unpack_base() {
+	{ decompress "${base##*.}" "$files/$base" && touch unpacked; } | tar -xf - -C pgdata
+	[ -e unpacked ] || die "The base backup is damaged."
+}
+
+# unpack_segment writes the segment with the name $1 to the file $2, or fails if it isn't among the segments.
+unpack_segment() {
+	file=$(grep -e "-$1-" "$work/segments") || return 1
+	decompress "${file##*.}" "$files/$file" >"$2" && truncate -s $segment_bytes "$2"
+}
+
+# find_target prints the position of the last commit up to $1. A target time wouldn't do: it fails after the last commit, and lets a
+# later DROP DATABASE through.
+find_target() {
+	mkdir scan
+	next=
+	for name in $(cut -d - -f 2 segments | sort -r); do
+		unpack_segment "$name" "scan/$name" || die "The WAL segment $name is damaged."
+		found=$(list_commits "$name" "$next" | awk -v until="$1" '$2 " " $3 > until { is_late = 1 } !is_late { last = $1 } END { print last }')
+		[ ! -e unreadable ] || die "The WAL segment $name can't be read: $(cat scan/errors)"
+		[ -z "$found" ] || break
+		[ -z "$next" ] || rm "scan/$next"
+		next=$name
+	done
+	rm -r scan
+	echo "$found"
+}
+
+# list_commits prints the position, the day and the time of each commit in the segment $1 and, unless that is empty, in the next one, $2.
+# The last segment may end anywhere.
+list_commits() {
+	last=$(tail -n 1 segments | cut -d - -f 2)
+	{
+		LC_ALL=C TZ=UTC pg_waldump -p scan -r Transaction "$1" ${2:+"$2"} 2>scan/errors ||
+			{ [ "${2:-$1}" = "$last" ] && grep -qE 'error in WAL record|could not find a valid record' scan/errors; } ||
+			touch unreadable
+	} | awk '/ desc: COMMIT/ {
+		match($0, /lsn: [0-9A-F\/]+/)
+		position = substr($0, RSTART + 5, RLENGTH - 5)
+		match($0, /[0-9]+-[0-9]+-[0-9]+ [0-9:.]+/)
+		print position, substr($0, RSTART, RLENGTH)
+	}'
+}
+
+fetch_segment() {
+	files=$LATTICE_FILES
+	unpack_segment "$1" "$2"
+}
+
+# replay runs a server that has no clients, workers or peers, until it has reached the target. It fails by itself if WAL is missing.
+# Its settings are arguments, so that the data doesn't keep them.
+replay() {
+	touch pgdata/recovery.signal
+	# shellcheck disable=SC2016
+	LATTICE_FILES=$files postgres -D "$work/pgdata" --restore_command='sh -c "$LATTICE_SCRIPT" sh fetch_segment %f %p' \
+		--recovery_target_lsn="$target" --recovery_target_inclusive=on --recovery_target_action=promote --recovery_target_timeline=current \
+		--hot_standby=off --listen_addresses= --unix_socket_directories="$work" --port=5432 --ssl=off --fsync=off --autovacuum=off \
+		--max_worker_processes=0 --max_logical_replication_workers=0 --archive_mode=off --synchronous_standby_names= \
+		--logging_collector=off --log_destination=stderr --lc_messages=C >log 2>&1 &
+	server=$!
+	trap 'kill -QUIT $server' TERM
+	until pg_isready -q -h "$work" -p 5432; do
+		kill -0 $server 2>/dev/null || die "The WAL can't be replayed: $(grep -aE 'FATAL|PANIC' log | head -n 3)"
+		sleep 0.1
+	done
+	kill -INT $server
+	wait $server || die "The server didn't shut down cleanly: $(tail -n 3 log)"
+	grep -aq 'recovery stopping after WAL location' log || die "The server has stopped replaying before the target."
+}
+
+finish_recovery() {
+	rm -f "$work/pgdata/backup_label.old"
+	sync -f "$work"
+	mkdir -p "${PGDATA%/*}"
+	mv "$work/pgdata" "$PGDATA"
+	rm -rf "$work"
+	sync -f "$PGDATA"
+}

@@ -1,0 +1,198 @@
+package apps
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lattice/api"
+	"lattice/api/client"
+	"lattice/app"
+	"lattice/app/human"
+	"lattice/cli/cmdutil"
+)
+
+func newServiceRestore(st *cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "restore SERVICE --at TIME",
+		Aliases: []string{"rewind"},
+		Short:   "Get a database back as it was at a point in time",
+		Long: `Get PostgreSQL back as it was at any second that 'service show' lists. With --as, the result is a
+second database, and the first one isn't touched. Otherwise the database itself goes back, after
+asking. Its apps can't connect meanwhile, and its current data is kept for 'service rollback'.` + cmdutil.AtHelp,
+		Example: st.Program + " service restore db --at 14:01 --as rescue\n" + st.Program + ` service restore db --at "10m ago"`,
+		Args:    cmdutil.RangeArgs(1, 1, "SERVICE"),
+	}
+
+	var r api.DatabaseRestore
+	cmdutil.AtFlag(cmd, &r.At, "restore the data as of `TIME`")
+	cmd.Flags().StringVar(&r.As, "as", "", "create the database `NAME` with that data, in the same project")
+	yes := cmd.Flags().BoolP("force", "f", false, "don't ask for confirmation")
+	out := cmdutil.FormatFlag(cmd)
+
+	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
+		name := args[0]
+		if r.At.IsZero() {
+			return cmdutil.UsageError(cmd, "say when with --at TIME, or load a dump with '%s service import %s FILE'", st.Program, name)
+		}
+		s, err := findService(ctx, c, name)
+		if err != nil {
+			return withServiceHint(st, err)
+		}
+
+		if short, project := app.SplitName(r.As); project == app.ProjectOf(name) {
+			r.As = short
+		}
+		if recovery := cmp.Or(s.Server, &app.Database{}).Recovery; recovery != nil && r.As == "" && !*yes {
+			if err := recovery.CheckMoment(name, r.At); err != nil {
+				return err
+			}
+			effect := fmt.Sprintf("take %s back to %s, and set aside all that was written since", name, r.At.Format(app.MomentLayout))
+			if err := st.ConfirmEffect(effect, "confirm it with --yes, or restore it beside "+name+" with --as NAME"); err != nil {
+				return err
+			}
+		}
+		return restoreDatabase(ctx, st, c, name, r, *out)
+	})
+	return cmd
+}
+
+func restoreDatabase(
+	ctx context.Context, st *cmdutil.Streams, c *client.Client, name string, r api.DatabaseRestore, out cmdutil.Format,
+) error {
+	moment := r.At.Format(app.MomentLayout)
+	st.Info("Restoring %s as of %s…", name, moment)
+	server, err := c.RestoreDatabase(ctx, name, r, func(step string) { st.Info("%s…", step) })
+	if errors.Is(err, app.ErrConflict) {
+		return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: err, Hint: noHint}
+	}
+	if err != nil {
+		return err
+	}
+	if out != cmdutil.AsTable {
+		return out.Encode(st.Out, server)
+	}
+
+	if r.As == "" {
+		st.Success(name, "%s has its data as of %s.", name, moment)
+		st.Info("What it had is kept: '%s service rollback %s' returns to that.", st.Program, name)
+		return nil
+	}
+
+	restored := app.JoinName(r.As, app.ProjectOf(name))
+	st.Success(restored, "%s has the data of %s as of %s.", restored, name, moment)
+	st.Info("\nWhat next:")
+	var t cmdutil.Table
+	t.Row("", fmt.Sprintf("%s service shell %s", st.Program, restored), "look at it")
+	t.Row("", fmt.Sprintf("%s service remove %s --delete-data", st.Program, restored), "delete it when you're done")
+	t.Write(st.InfoOutput())
+	return nil
+}
+
+func newServiceRecovery(st *cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "recovery SERVICE [on|off]",
+		Aliases: []string{"pitr"},
+		Short:   "Show a database's point-in-time recovery, or turn it on or off",
+		Long: `Show the times that 'service restore' can take a database to, or turn point-in-time recovery on or off.
+A new PostgreSQL database has it. Neither change restarts the database.
+
+It keeps seven days of WAL and base backups in the database's volume, and at the backup location if
+that is on another machine. If the archive reaches its bound, or the disk fills, the window shrinks and
+you get an alert. Turning it off deletes the archive in the volume.`,
+		Example: st.Program + " service recovery db\n" + st.Program + " service recovery db on --max-size 50G",
+		Args:    cmdutil.RangeArgs(1, 2, "SERVICE, and optionally on or off"),
+	}
+
+	var bound cmdutil.Megabytes
+	cmd.Flags().Var(&bound, "max-size", "bound the archive, such as 50G (default: five times the database, but at least 10G)")
+	yes := cmd.Flags().BoolP("force", "f", false, "don't ask for confirmation")
+	out := cmdutil.FormatFlag(cmd)
+
+	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
+		name, word := args[0], append(args, "")[1]
+		r := api.RecoverySettings{On: word == "on"}
+		if cmd.Flags().Changed("max-size") {
+			r.MaxMB = new(int(bound))
+		}
+		switch {
+		case word != "" && word != "on" && word != "off":
+			return cmdutil.UsageError(cmd, "say on or off, not %q", word)
+		case r.MaxMB != nil && !r.On:
+			return cmdutil.UsageError(cmd, "--max-size needs the argument on")
+		}
+
+		s, err := findService(ctx, c, name)
+		if err != nil {
+			return withServiceHint(st, err)
+		}
+		server := *cmp.Or(s.Server, &app.Database{})
+		if word == "off" && !*yes && server.Recovery != nil {
+			if err := st.ConfirmDeletion("the history of " + name); err != nil {
+				return err
+			}
+		}
+		if word != "" {
+			if server, err = c.SetDatabaseRecovery(ctx, name, r); err != nil {
+				return err
+			}
+		}
+
+		if *out != cmdutil.AsTable {
+			return out.Encode(st.Out, server)
+		}
+		if word != "" {
+			st.Success(name, "Point-in-time recovery is %s for %s.", word, name)
+		}
+		if word != "off" {
+			printRecovery(st, name, server)
+		}
+		return nil
+	})
+	return cmd
+}
+
+func printRecovery(st *cmdutil.Streams, name string, server app.Database) {
+	if server.Recovery == nil && !server.CanRecover {
+		st.Info("%s can't have point-in-time recovery, which is for managed PostgreSQL databases outside forks.", name)
+		return
+	}
+
+	var t cmdutil.Table
+	addRecoveryRows(&t, name, server)
+	t.Write(st.Out)
+}
+
+// addRecoveryRows describes the point-in-time recovery of a database that can have it.
+func addRecoveryRows(t *cmdutil.Table, name string, server app.Database) {
+	r := server.Recovery
+	switch {
+	case r == nil && server.CanRecover:
+		t.Row("Restorable", "no: 'ltc service recovery "+name+" on' turns on point-in-time recovery")
+		return
+	case r == nil:
+		return
+	case len(r.Windows) == 0:
+		t.Row("Restorable", "once its first base backup is complete")
+	}
+
+	addRanges(t, "Restorable", r.Windows)
+	addRanges(t, "After a fire", r.Offsite)
+	if r.MaxBytes > 0 {
+		t.Row("Archive", fmt.Sprintf("%s of at most %s", human.Size(r.Bytes), human.Size(r.MaxBytes)))
+	}
+	if r.Problem != "" {
+		t.Row("Problem", r.Problem)
+	}
+}
+
+func addRanges(t *cmdutil.Table, label string, ranges app.TimeRanges) {
+	for _, r := range ranges {
+		t.Row(label, r.In(time.Local))
+		label = ""
+	}
+}

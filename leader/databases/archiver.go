@@ -1,0 +1,528 @@
+package databases
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"lattice/api"
+	"lattice/app"
+	"lattice/app/human"
+	"lattice/app/sessions"
+	"lattice/apply/database"
+	"lattice/internal/backoff"
+)
+
+// Once a minute, a round has each database that is awake archive its WAL, and prunes its archive. Base backups and the copy to the backup
+// location run beside the rounds, because they can take long. The database never waits for any of this.
+
+const archiveKind = "database-archives"
+
+const (
+	dueInterval    = 2 * time.Second // between two looks for rounds that are due
+	roundInterval  = time.Minute
+	busyInterval   = 10 * time.Second // between two rounds while the server writes more than busyBytes in one
+	busyBytes      = 128 << 20
+	roundTimeout   = 30 * time.Minute
+	baseTimeout    = 24 * time.Hour
+	baseRetryDelay = 5 * time.Minute
+	maxBasesAtOnce = 2
+
+	minArchiveMB = 64
+)
+
+// An archiveRecord exists for each database that has point-in-time recovery.
+type archiveRecord struct {
+	MaxMB int `json:"max_mb,omitempty"` // see api.RecoverySettings
+
+	Data   string `json:"data,omitempty"`   // what the database ran on in the last round; see Manager.dataOf
+	Tenure string `json:"tenure,omitempty"` // changes with Data; see package database
+	Head   uint64 `json:"head,omitempty"`   // see database.Inventory
+
+	IsCurrent bool  `json:"is_current,omitempty"` // the last window of the current volume reached the last round
+	Bytes     int64 `json:"bytes,omitempty"`
+	MaxBytes  int64 `json:"max_bytes,omitempty"`
+
+	Volumes map[string]history `json:"volumes,omitempty"` // by ID; also those that the database has used earlier
+}
+
+// A history is what an archive can restore.
+type history struct {
+	Version version        `json:"version"`
+	Windows app.TimeRanges `json:"windows"`
+}
+
+// An archiver is what the leader knows about a database's archive besides its record.
+type archiver struct {
+	mu        sync.Mutex // guards all fields
+	nextAt    time.Time  // of the next round
+	isRunning bool       // Run has begun a round
+	latest    *archiveRecord
+	stopBase  context.CancelFunc // nil unless a base backup is being taken
+	baseFrom  uint64             // see database.Inventory.Plan
+	baseAfter time.Time          // when a base backup may be tried again
+	troubles  map[task]trouble
+
+	copying map[database.FileKind]bool // the uploads that are running: of base backups, or of all other files
+	offsite map[string]app.TimeRanges  // by tenure; nil until the location was read
+
+	offsiteBases []string // the names of the base backups that were last seen there, and then their tenure
+}
+
+// A task is a part of the work on an archive that can fail by itself. Its value completes "can't".
+type task string
+
+const (
+	archiving    task = "archive the WAL of %s"
+	takingBase   task = "take a base backup of %s"
+	keeping      task = "keep the whole window for point-in-time recovery of %s"
+	copyingWAL   task = "copy the WAL of %s to the backup location"
+	copyingBases task = "copy a base backup of %s to the backup location"
+)
+
+// A trouble is a series of failures.
+type trouble struct {
+	text        string
+	since, last time.Time
+}
+
+// isReported reports whether users should hear of t. One failure may be due to a restart. A loss is shown for an hour.
+func (t trouble) isReported(of task, now time.Time) bool {
+	if of == keeping {
+		return now.Sub(t.last) < time.Hour
+	}
+	return t.last.Sub(t.since) >= roundInterval
+}
+
+func (m *Manager) archiverOf(name string) *archiver {
+	a, exists := m.archivers.Load(name)
+	if !exists {
+		a, _ = m.archivers.LoadOrStore(name, &archiver{troubles: map[task]trouble{}, copying: map[database.FileKind]bool{}})
+	}
+	return a.(*archiver)
+}
+
+func (a *archiver) locked(do func()) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	do()
+}
+
+// report records the result of a task.
+func (a *archiver) report(of task, err error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+
+	if err == nil {
+		delete(a.troubles, of)
+		return
+	}
+	now := time.Now()
+	a.troubles[of] = trouble{text: err.Error(), since: cmp.Or(a.troubles[of].since, now), last: now}
+}
+
+// archiveOf returns the record of a database's archive with the times of the last round, which aren't stored while nothing else changes.
+func (m *Manager) archiveOf(name string) (rec archiveRecord, isOn bool) {
+	rec, isOn = m.archives.Get(name)
+	if !isOn {
+		return rec, false
+	}
+
+	a := m.archiverOf(name)
+	a.locked(func() {
+		if a.latest != nil && a.latest.Tenure == rec.Tenure {
+			rec.Volumes = a.latest.Volumes
+		}
+	})
+	return rec, true
+}
+
+// canRecover reports whether a database can have point-in-time recovery.
+func (m *Manager) canRecover(name string, t *database.Template, major string) bool {
+	return t.CanRecover(major) && m.cfg.Scheduler.Project(app.ProjectOf(name)).Fork == nil
+}
+
+// dataOf identifies the data in a volume. It changes with each restore, rollback, failover and move.
+func (m *Manager) dataOf(v app.VolumeStatus) string {
+	return fmt.Sprint(m.cfg.StoreID, "/", v.ID, "/", v.Epoch)
+}
+
+// Run keeps the archives until ctx is done.
+func (m *Manager) Run(ctx context.Context) error {
+	var running sync.WaitGroup
+	defer running.Wait()
+
+	ctx = app.WithPrincipal(ctx, app.System())
+	running.Go(func() { m.sweepOffsite(ctx) })
+	for backoff.Tick(ctx, dueInterval) {
+		for name := range m.archives.All() {
+			if a := m.archiverOf(name); a.beginRound() {
+				running.Go(func() {
+					defer a.locked(func() { a.isRunning = false })
+					m.keepArchive(ctx, name, &running)
+				})
+			}
+		}
+	}
+	return nil
+}
+
+// beginRound reports whether a round is due, and marks it as running then.
+func (a *archiver) beginRound() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+
+	if a.isRunning || time.Now().Before(a.nextAt) {
+		return false
+	}
+	a.isRunning = true
+	return true
+}
+
+// keepArchive makes a round unless the database is down or asleep, and starts the work that is due in running.
+func (m *Manager) keepArchive(ctx context.Context, name string, running *sync.WaitGroup) {
+	s, err := m.load(name)
+	if err != nil || s.Change != nil || s.status.ServerState() != "ready" || s.status.SleepingCount() > 0 {
+		return
+	}
+
+	a := m.archiverOf(name)
+	a.locked(func() { a.nextAt = time.Now().Add(roundInterval - dueInterval) })
+	r, err := m.round(ctx, s, true)
+	if ctx.Err() != nil || errors.Is(err, errNoArchive) {
+		return
+	}
+	a.report(archiving, err)
+	if r.server == nil {
+		return
+	}
+
+	m.beginCopies(ctx, r, running)
+	a.locked(func() {
+		if r.upkeep.BaseBytes == 0 || a.stopBase != nil || time.Now().Before(a.baseAfter) {
+			return
+		}
+
+		ctx, cancel := context.WithTimeout(ctx, baseTimeout)
+		a.stopBase = cancel
+		a.baseFrom = r.Head
+		running.Go(func() { m.takeBase(ctx, r) })
+	})
+}
+
+func (m *Manager) takeBase(ctx context.Context, r roundResult) {
+	release, err := m.baseSlots.Acquire(ctx, struct{}{})
+	if err == nil {
+		err = r.server.TakeBase(ctx, r.upkeep.BaseBytes)
+		release()
+	}
+
+	a := m.archiverOf(r.server.App.Name)
+	a.report(takingBase, err)
+	a.locked(func() {
+		a.stopBase()
+		a.stopBase = nil
+		a.baseFrom = 0
+		a.nextAt = time.Now().Add(dueInterval) // it can only be used with the WAL that follows it
+		if t := a.troubles[takingBase]; err != nil && t.last.After(t.since) {
+			a.baseAfter = time.Now().Add(baseRetryDelay)
+		}
+	})
+}
+
+// A roundResult is an archive after a round.
+type roundResult struct {
+	database.Inventory
+	upkeep database.Upkeep
+	server *database.Server // nil if the archive wasn't listed
+	tenure string
+	backup app.DatabaseBackup
+}
+
+var errNoArchive = errors.New("point-in-time recovery is off")
+
+// round archives the WAL of a database that is ready, and prunes and records its archive. Without isBackground, it wakes the database.
+func (m *Manager) round(ctx context.Context, s service, isBackground bool) (r roundResult, err error) {
+	ctx, cancel := context.WithTimeout(app.WithPrincipal(ctx, app.System()), roundTimeout)
+	defer cancel()
+
+	name := s.status.App.Name
+	a := m.archiverOf(name)
+	endTurn, err := m.turns.Acquire(ctx, name)
+	if err != nil {
+		return r, err
+	}
+	defer endTurn()
+
+	rec, isOn := m.archiveOf(name)
+	if !isOn {
+		return r, errNoArchive
+	}
+	if old := m.cfg.Lagging(); len(old) > 0 {
+		return r, fmt.Errorf("it begins when these machines are upgraded: %s", strings.Join(old, ", "))
+	}
+	if major := s.Versions[0].Major; !s.template.CanRecover(major) {
+		return r, fmt.Errorf("the version %s of %s doesn't support that", cmp.Or(major, "unknown"), s.Template)
+	}
+	server, volume, err := m.archiveServer(s, isBackground)
+	if err != nil {
+		return r, err
+	}
+
+	if data := m.dataOf(volume); rec.Data != data {
+		rec.Data = data
+		rec.Tenure = strings.ToLower(rand.Text()[:12])
+		rec.IsCurrent = false
+		if err := m.archives.Put(name, rec); err != nil {
+			return r, err
+		}
+	}
+
+	var baseFrom uint64 // from before the listing, which may just miss the base backup
+	a.locked(func() { baseFrom = a.baseFrom })
+	if r.Inventory, err = server.ArchiveWAL(ctx, rec.Tenure); err != nil {
+		return r, err
+	}
+	r.upkeep = r.Plan(time.Now(), int64(rec.MaxMB)<<20, baseFrom)
+	if err := server.RemoveFiles(ctx, r.upkeep.Remove); err != nil {
+		return r, err
+	}
+
+	r.Files = r.Files.Without(r.upkeep.Remove)
+	r.server = server
+	r.tenure = rec.Tenure
+	r.backup = m.Describe(volume.VolumeKey)
+	if loss := describeLoss(name, r.upkeep); loss != nil {
+		a.report(keeping, loss)
+	}
+	if err := m.recordRound(s, rec, volume.ID, r); err != nil || r.Problem == "" {
+		return r, err
+	}
+	return r, errors.New(r.Problem)
+}
+
+// archiveServer returns the server of a database, and the volume that it runs on.
+func (m *Manager) archiveServer(s service, isBackground bool) (*database.Server, app.VolumeStatus, error) {
+	// The instance is older than the volume's epoch. If that has changed since, its container is gone, or is on another cell.
+	name := s.status.App.Name
+	i := slices.IndexFunc(s.status.Instances, app.Instance.Accepting)
+	volume := m.volumesOf(name)[s.Versions[0].Volume]
+	if i < 0 || s.status.Instances[i].Cell != volume.Cell {
+		return nil, volume, errBusy(name)
+	}
+
+	server := m.serverIn(s.status.App, s.template, s.status.Instances[i])
+	server.LimitMB = volume.Policy.SizeMB
+	open := server.Open
+	server.Open = func(ctx context.Context, r sessions.Request) (sessions.Conn, error) {
+		r.Background = isBackground
+		return open(ctx, r)
+	}
+	return server, volume, nil
+}
+
+func describeLoss(name string, u database.Upkeep) error {
+	switch {
+	case u.HasShrunk:
+		return fmt.Errorf("its oldest part was deleted, because the archive only has room for %s: make room on its disk or volume, "+
+			"or raise the bound with 'ltc service recovery %s on --max-size SIZE'", human.Size(u.MaxBytes), name)
+	case u.HasGap:
+		return errors.New("it has a gap, because the server had no room for its WAL until that was archived")
+	}
+	return nil
+}
+
+// recordRound updates the record of an archive. An idle database causes no writes to the store.
+func (m *Manager) recordRound(s service, was archiveRecord, volumeID string, r roundResult) error {
+	name := s.status.App.Name
+	windows := r.Files.Windows()
+
+	rec := was
+	rec.Head = r.Head
+	rec.Bytes = r.Files.Bytes()
+	rec.MaxBytes = r.upkeep.MaxBytes
+	rec.IsCurrent = r.IsCurrent()
+	rec.Volumes = maps.Collect(maps.All(was.Volumes))
+	rec.Volumes[volumeID] = history{Version: s.Versions[0], Windows: windows}
+	maps.DeleteFunc(rec.Volumes, func(id string, h history) bool {
+		return id != volumeID && len(h.Windows.Since(time.Now().Add(-app.RecoveryWindow))) == 0
+	})
+
+	a := m.archiverOf(name)
+	a.locked(func() {
+		a.latest = &rec
+		if was.Head != 0 && r.Head > was.Head+busyBytes {
+			a.nextAt = time.Now().Add(busyInterval)
+		}
+	})
+
+	hasSameStart := func(a, b app.TimeRange) bool { return a.From.Equal(b.From) }
+	isUnchanged := rec.Head == was.Head && rec.IsCurrent == was.IsCurrent && rec.Bytes == was.Bytes &&
+		slices.EqualFunc(windows, was.Volumes[volumeID].Windows, hasSameStart)
+	if isUnchanged && was.MaxBytes != 0 {
+		return nil
+	}
+	return m.putArchive(name, rec)
+}
+
+// putArchive stores the record of an archive, unless its database was deleted meanwhile.
+func (m *Manager) putArchive(name string, rec archiveRecord) error {
+	return m.archives.Change(func(changes map[string]*archiveRecord) error {
+		if _, exists := m.archives.Get(name); exists {
+			changes[name] = &rec
+		}
+		return nil
+	})
+}
+
+// catchUp brings the archive of a database up to date before that leaves its volume. After a failure, its window ends a little earlier.
+func (m *Manager) catchUp(ctx context.Context, s service) {
+	name := s.status.App.Name
+	if s.Change == nil && s.status.ServerState() == "ready" {
+		if _, err := m.round(ctx, s, false); err != nil && !errors.Is(err, errNoArchive) {
+			m.cfg.Log.Warn("can't archive the last WAL of a database", "database", name, "err", err)
+		}
+	}
+	if rec, isOn := m.archiveOf(name); isOn {
+		_ = m.putArchive(name, rec) // the next write reports a store that fails
+	}
+}
+
+// recoveryOf returns nil unless a database has point-in-time recovery.
+func (m *Manager) recoveryOf(s service) *app.Recovery {
+	name := s.status.App.Name
+	rec, isOn := m.archiveOf(name)
+	if !isOn {
+		return nil
+	}
+
+	r := &app.Recovery{Windows: app.TimeRanges{}, Bytes: rec.Bytes, MaxBytes: rec.MaxBytes}
+	if problems := m.problemsOf(name, time.Now()); len(problems) > 0 {
+		r.Problem = problems[0].String()
+	}
+	for _, src := range m.sourcesOf(s) {
+		r.Windows = append(r.Windows, src.Windows...)
+		if src.tenure != "" {
+			r.Offsite = append(r.Offsite, src.Windows...)
+		}
+	}
+
+	since := time.Now().Add(-app.RecoveryWindow).UTC().Truncate(time.Hour)
+	r.Windows = append(app.TimeRanges{}, r.Windows.Since(since)...)
+	r.Offsite = r.Offsite.Since(since)
+	return r
+}
+
+// Problems returns the work on archives that keeps failing.
+func (m *Manager) Problems(now time.Time) (all []app.Problem) {
+	for _, name := range slices.Sorted(maps.Keys(m.archives.All())) {
+		if problems := m.problemsOf(name, now); len(problems) > 0 && m.Server(name) != nil {
+			all = append(all, problems...)
+		}
+	}
+	return all
+}
+
+func (m *Manager) problemsOf(name string, now time.Time) (all []app.Problem) {
+	a := m.archiverOf(name)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+
+	for _, of := range slices.Sorted(maps.Keys(a.troubles)) {
+		if t := a.troubles[of]; t.isReported(of, now) {
+			all = append(all, app.Problem{
+				What:    "can't " + fmt.Sprintf(string(of), name),
+				Error:   t.text,
+				Since:   t.since,
+				Apps:    []string{name},
+				Project: app.ProjectOf(name),
+				Rule:    app.AlertBackup,
+				Command: "service show " + name,
+				Advice:  "shows the times that it can be restored to",
+			})
+		}
+	}
+	return all
+}
+
+// SetRecovery implements server.Databases.
+func (m *Manager) SetRecovery(ctx context.Context, name string, r api.RecoverySettings) error {
+	if mb := r.MaxMB; mb != nil && *mb != 0 && (*mb < minArchiveMB || *mb > app.MaxSizeMB) {
+		return app.Invalid("invalid bound of %d MiB for the archive: use %dM to 16T, or 0 for the default", *mb, minArchiveMB)
+	}
+
+	return m.changeVersion(ctx, name, func(s service) error {
+		endTurn, err := m.turns.Acquire(ctx, name)
+		if err != nil {
+			return err
+		}
+		defer endTurn()
+
+		if !r.On {
+			return m.stopArchiving(ctx, s)
+		}
+		if err := m.checkCanRecover(s); err != nil {
+			return err
+		}
+
+		rec, _ := m.archiveOf(name)
+		rec.MaxMB = *cmp.Or(r.MaxMB, &rec.MaxMB)
+		rec.MaxBytes = 0 // until the next round
+		a := m.archiverOf(name)
+		a.locked(func() {
+			a.nextAt = time.Time{}
+			a.baseAfter = time.Time{}
+			delete(a.troubles, keeping)
+		})
+		return m.archives.Put(name, rec)
+	})
+}
+
+func (m *Manager) checkCanRecover(s service) error {
+	name := s.status.App.Name
+	switch p := m.cfg.Scheduler.Project(app.ProjectOf(name)); {
+	case p.Fork != nil:
+		return app.Invalid("%s is in a fork, and forks have no point-in-time recovery: refresh the fork to get new data", name)
+	case !s.template.CanRecover(s.Versions[0].Major):
+		return app.WithRemedies(app.Invalid("only PostgreSQL 13 and later has point-in-time recovery, and %s runs %s", name, s.Versions[0].Image),
+			app.NewRemedy("takes a snapshot of it every hour", "volume", "set", name, "--snapshot-every", "@hourly"))
+	}
+	return nil
+}
+
+// stopArchiving deletes the archive in a database's current volume. The caller has its turn.
+func (m *Manager) stopArchiving(ctx context.Context, s service) error {
+	name := s.status.App.Name
+	if _, isOn := m.archives.Get(name); !isOn {
+		return nil
+	}
+	if err := s.checkReady("its archive to be deleted"); err != nil {
+		return err
+	}
+
+	a := m.archiverOf(name)
+	a.locked(func() {
+		if a.stopBase != nil {
+			a.stopBase()
+		}
+	})
+	if s.template.CanRecover(s.Versions[0].Major) {
+		server, _, err := m.archiveServer(s, false)
+		if err != nil {
+			return err
+		}
+		if err := server.StopArchiving(ctx); err != nil {
+			return app.Conflict("point-in-time recovery stays on, because the archive of %s can't be deleted: %v", name, err)
+		}
+	}
+
+	a.locked(func() { clear(a.troubles) })
+	return m.archives.Delete(name)
+}
