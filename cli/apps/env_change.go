@@ -140,7 +140,7 @@ func (e *envChange) reportReceivers(ctx context.Context, begun, ended []app.Rele
 	e.st.Warn("no service gets %s: %s", strings.Join(unused, ", "), advice)
 }
 
-// warnOfNamesake warns if the user may have taken an app for a project, since 'git push' names either after its repository.
+// warnOfNamesake warns if the user may have taken an app for a project, since either may be named after its repository.
 func warnOfNamesake(ctx context.Context, st *cmdutil.Streams, c *client.Client, project string) {
 	if _, err := c.App(ctx, project); err == nil && project != app.DefaultProject {
 		st.Warn("the app %s is in the project %s, so it doesn't get these variables: if you mean that app, use --project %[2]s",

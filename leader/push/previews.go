@@ -44,7 +44,7 @@ func branchUpdate(line string) (branch, commit string) {
 // previewRequests returns the updates of a push that concern previews, with the deletions first because they make room.
 func (s *Server) previewRequests(c call, lastProject string, incoming incomingPush) []deploys.Request {
 	var deleted, changed []deploys.Request
-	r := s.request(c, lastProject, false, false)
+	r := s.request(c, lastProject, false)
 	r.Reset = incoming.reset
 	existing := s.cfg.Previews.Pushed(r.Project, r.Name)
 

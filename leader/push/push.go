@@ -15,13 +15,11 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"lattice/app"
-	"lattice/apply/source"
 	"lattice/exec/sshd"
 	"lattice/internal/diskspace"
 	"lattice/internal/git"
@@ -45,8 +43,7 @@ type Config struct {
 	Previews   *previews.Set
 	Disk       *diskspace.Keeper
 
-	HasApps   func(project, name string) bool // whether a project has an app, or a set of apps, with this name
-	IsProject func(name string) bool          // whether a project is in use
+	HasApps func(project, name string) bool // whether a project has an app, or a set of apps, with this name
 
 	Emit func(app.Event)
 	Log  *slog.Logger
@@ -134,16 +131,15 @@ func (s *Server) newCall(session sshd.GitSession) (call, error) {
 	return c, nil
 }
 
-// request returns a deploy without its files. lastProject is where the target is deployed, if it is. prefersOwn is as
-// for chooseProject.
-func (s *Server) request(c call, lastProject string, compose, prefersOwn bool) deploys.Request {
+// request returns a deploy without its files. lastProject is where the target is deployed, if it is.
+func (s *Server) request(c call, lastProject string, compose bool) deploys.Request {
 	for _, project := range c.allowed {
 		if lastProject == "" && s.cfg.HasApps(project, c.name) { // from ltc, or from a deploy that is no longer listed
 			lastProject = project
 		}
 	}
 
-	project := c.chooseProject(c.allowed, lastProject, compose, prefersOwn || s.cfg.IsProject(c.name))
+	project := c.chooseProject(c.allowed, lastProject, compose)
 	return deploys.Request{Project: project, Name: c.name, User: c.User, Trigger: app.TriggerPush, Prune: true, Repository: c.target.String()}
 }
 
@@ -191,7 +187,7 @@ func (s *Server) push(ctx context.Context, c call, work *previewWork) error {
 	last := s.deployed(c.target, c.allowed)
 	repo, kept, err := s.open(ctx, c, last.Commit)
 	if kept && err == nil {
-		err = s.resetBranches(ctx, repo, s.request(c, last.Project, false, false))
+		err = s.resetBranches(ctx, repo, s.request(c, last.Project, false))
 	}
 	if err != nil {
 		return fmt.Errorf("open the repository on the brain: %w", err)
@@ -261,7 +257,7 @@ func (s *Server) deploy(ctx context.Context, c call, incoming incomingPush, hash
 	}
 
 	names := strings.Split(string(files), "\x00")
-	request := s.request(c, lastProject, deploys.IsCompose(names), slices.Contains(names, source.ProcfileName))
+	request := s.request(c, lastProject, deploys.IsCompose(names))
 	request.Reset = incoming.reset
 	request.Rehearse = incoming.rehearse
 	request.Commit, request.Subject = hash, commit.Subject

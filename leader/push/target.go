@@ -45,9 +45,9 @@ func (t target) projects() []string {
 }
 
 // chooseProject returns the project for a push. allowed are the target's projects that the user may deploy to, and last
-// is the project that has the target's apps, if any. As with 'ltc apply', a Compose file gets a separate project.
-// Other new apps get one if prefersOwn is set, and the user may have it.
-func (t target) chooseProject(allowed []string, last string, compose, prefersOwn bool) string {
+// is the project that has the target's apps, if any. New apps get a project of their own if the user may have it. As with 'ltc apply', a
+// Compose file always does.
+func (t target) chooseProject(allowed []string, last string, compose bool) string {
 	switch {
 	case t.project != "":
 		return t.project
@@ -55,11 +55,8 @@ func (t target) chooseProject(allowed []string, last string, compose, prefersOwn
 		return t.name
 	case last != "":
 		return last
-	case prefersOwn:
-		return allowed[0]
 	}
-
-	return allowed[len(allowed)-1]
+	return allowed[0]
 }
 
 var errNothingDeployed = app.Invalid("nothing was deployed or stored")

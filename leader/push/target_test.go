@@ -35,21 +35,20 @@ func FuzzParseTarget(f *testing.F) {
 func TestChooseProject(t *testing.T) {
 	both := []string{"web", "default"}
 	for name, c := range map[string]struct {
-		project            string
-		allowed            []string
-		last               string
-		compose, isProject bool
-		want               string
+		project string
+		allowed []string
+		last    string
+		compose bool
+		want    string
 	}{
-		"named":                      {"shop", []string{"shop"}, "", false, true, "shop"},
-		"Compose":                    {"", both, "default", true, false, "web"},
-		"a new app":                  {"", both, "", false, false, "default"},
-		"an app of a limited user":   {"", []string{"web"}, "", false, false, "web"},
-		"an app for a project":       {"", both, "", false, true, "web"},
-		"somebody else's project":    {"", []string{"default"}, "", false, true, "default"},
-		"a project that comes later": {"", both, "default", false, true, "default"},
+		"named":                    {"shop", []string{"shop"}, "", false, "shop"},
+		"Compose":                  {"", both, "default", true, "web"},
+		"a new app":                {"", both, "", false, "web"},
+		"an app of a limited user": {"", []string{"web"}, "", false, "web"},
+		"somebody else's project":  {"", []string{"default"}, "", false, "default"},
+		"an existing app":          {"", both, "default", false, "default"},
 	} {
-		if got := (target{"web", c.project}).chooseProject(c.allowed, c.last, c.compose, c.isProject); got != c.want {
+		if got := (target{"web", c.project}).chooseProject(c.allowed, c.last, c.compose); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}
 	}

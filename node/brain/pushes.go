@@ -24,9 +24,5 @@ func (l *leader) newPushes() *push.Server {
 				return in == project && (short == name || s.App.ApplySet == name)
 			})
 		},
-		IsProject: func(name string) bool {
-			vars, _ := l.deploys.Variables(name) // a deploy reports the error
-			return len(vars.Values) > 0 || slices.ContainsFunc(l.sched.Projects(), func(p app.Project) bool { return p.Name == name })
-		},
 	})
 }

@@ -66,17 +66,17 @@ func TestGitPush(t *testing.T) {
 	}
 	answers("two")
 	commit, _ := sh("git rev-parse HEAD")
-	if got := h.ltc("revisions", "web"); !strings.Contains(got, app.ShortCommit(commit)) {
+	if got := h.ltc("revisions", "web.web"); !strings.Contains(got, app.ShortCommit(commit)) {
 		t.Errorf("the revisions don't show %s\n%s", commit, got)
 	}
 
 	files := append(builderFiles(t, buildScript), imageFile{
-		name: "cnb/run.toml", text: "[[images]]\nimage = \"cluster/default/run:1\"\n", mode: 0o644})
-	h.bring("default/run:1", boxImage(t))
-	h.bring("default/packs:1", withFiles(t, boxImage(t), []string{"CNB_USER_ID=1000", "CNB_GROUP_ID=1000"}, files...))
+		name: "cnb/run.toml", text: "[[images]]\nimage = \"cluster/web/run:1\"\n", mode: 0o644})
+	h.bring("web/run:1", boxImage(t))
+	h.bring("web/packs:1", withFiles(t, boxImage(t), []string{"CNB_USER_ID=1000", "CNB_GROUP_ID=1000"}, files...))
 	out, err = sh(`git rm -q Dockerfile
 		echo 'exec /bin/busybox httpd -f -p 8080 -h /workspace' >app.sh; printf packed >index.html
-		echo 'io.buildpacks = {builder = "cluster/default/packs:1", build.env = [{name = "GREETING", value = "hi"}]}' >project.toml
+		echo 'io.buildpacks = {builder = "cluster/web/packs:1", build.env = [{name = "GREETING", value = "hi"}]}' >project.toml
 		git add .; git commit -qm Buildpacks; git push lattice main`)
 	if err != nil || strings.Contains(out, "greeting is") {
 		t.Fatalf("buildpacks: %v\n%s", err, out)
