@@ -5,6 +5,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 )
 
 // RunAs returns the workload of t, which runs as the app a; see TaskOptions.As. SecretVersions only has the app's secrets.
@@ -25,10 +26,6 @@ func (t Task) RunAs(a App) App {
 
 	run.Command = own.Command
 	run.Args = own.Args
-	needsLauncher := slices.Equal(a.Command, []string{BuildpacksLauncher, "--"})
-	if needsLauncher && len(own.Command) > 0 && own.Command[0] != BuildpacksLauncher {
-		run.Command = slices.Concat(a.Command, own.Command)
-	}
 	run.Dir = cmp.Or(own.Dir, a.Dir)
 	run.User = cmp.Or(own.User, a.User)
 	run.MemoryMB = cmp.Or(own.MemoryMB, a.MemoryMB)
@@ -54,6 +51,12 @@ func (t Task) RunAs(a App) App {
 		}
 	}
 	return run
+}
+
+// WinsOverImage reports whether a name that a user has typed for an image means a, which also has that name. It doesn't if a runs
+// somebody else's image, because apps such as redis are named after those.
+func (a *App) WinsOverImage(typed string) bool {
+	return strings.Contains(typed, ".") || strings.HasPrefix(a.Image, ClusterImagePrefix)
 }
 
 // withoutServing returns s without the settings that only suit a long-running instance.

@@ -10,6 +10,7 @@ import (
 type Command struct {
 	Args   []string
 	Helper bool     // Args are for lattice-helper, which is available in every container
+	Launch bool     // in an image from buildpacks, the command gets their variables; see Launched
 	Env    []string // added to the container's environment; the last value of a name wins
 	User   string   // in the format of Spec.User; defaults to the main process's user
 	Dir    string   // working directory; defaults to the main process's

@@ -84,6 +84,10 @@ func buildSpec(a app.App, img cells.Image, p runtimeInfo) (cells.Spec, error) {
 	if command, err = vcap.Expand(command, p.services); err != nil {
 		return cells.Spec{}, err
 	}
+	runsAsApp := p.task && a.ProcessOf != ""
+	if runsAsApp && len(a.Command) > 0 && cells.NeedsLauncher(env) {
+		command = cells.Launched(command)
+	}
 
 	options := containerOptions(a, img)
 	return cells.Spec{

@@ -34,6 +34,9 @@ func (r *Runtime) Exec(ctx context.Context, guid string, cmd cells.Command) (cel
 		}
 		cmd.Args = append([]string{cells.HelperPath}, cmd.Args...)
 	}
+	if cmd.Launch && spec.Annotations[launchAnnotation] != "" {
+		cmd.Args = cells.Launched(cmd.Args)
+	}
 
 	process := execSpec(spec, cmd)
 	if cmd.User != "" {

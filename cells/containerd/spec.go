@@ -39,6 +39,9 @@ var capabilities = []string{
 // container.
 const dockerEnv = ".dockerenv"
 
+// launchAnnotation marks the containers in which commands can be cells.Launched. Those without it may still have an older helper.
+const launchAnnotation = "lattice.launch"
+
 // etcFiles are files in /etc that each container gets from its cell.
 var etcFiles = []string{"hosts", "hostname", "resolv.conf"}
 
@@ -76,6 +79,10 @@ func (r *Runtime) ociSpec(
 			},
 			ReadonlyPaths: []string{"/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"},
 		},
+	}
+
+	if cells.NeedsLauncher(out.Process.Env) {
+		out.Annotations = map[string]string{launchAnnotation: "true"}
 	}
 
 	maps.Copy(out.Linux.Sysctl, s.Sysctls)

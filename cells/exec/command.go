@@ -102,6 +102,7 @@ func runDetached(p cells.Process) {
 // buildCommand returns the command for a session request.
 func buildCommand(r sessions.Request) cells.Command {
 	c := cells.Command{Args: r.Command, Env: r.Env, User: r.User, Dir: r.Dir, TTY: r.TTY, Size: r.Size, Helper: r.Kind != sessions.KindExec}
+	c.Launch = r.Kind == sessions.KindExec || r.Kind == sessions.KindShell
 	if r.TTY && r.Term != "" {
 		c.Env = append(c.Env, "TERM="+r.Term)
 	}

@@ -3,6 +3,7 @@
 // any, copies files as tar streams, and serves SFTP.
 //
 //	lattice-helper shell [LINE]
+//	lattice-helper launch COMMAND…
 //	lattice-helper read PATH | read -link PATH
 //	lattice-helper write PATH | write -owners PATH
 //	lattice-helper sftp
@@ -74,6 +75,10 @@ func run(args []string) error {
 		return shell("", false)
 	case len(args) == 2 && args[0] == "shell":
 		return shell(args[1], true)
+	case len(args) > 1 && args[0] == "launch":
+		return launch(args[1:])
+	case len(args) > 3 && args[0] == "launched":
+		return launched(args[1], args[2], args[3:])
 	case len(args) == 2 && args[0] == "read":
 		return read(args[1], tarball.Write)
 	case len(args) == 3 && args[0] == "read" && args[1] == "-link":

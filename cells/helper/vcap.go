@@ -165,7 +165,7 @@ func vcapLayer(owner buildcontext.Owner, metadata []byte, hasWeb bool) ([]byte, 
 	}
 
 	if hasWeb {
-		headers = append(headers, tar.Header{Name: webProcess, Typeflag: tar.TypeSymlink, Mode: 0o777, Linkname: "/cnb/lifecycle/launcher"})
+		headers = append(headers, tar.Header{Name: webProcess, Typeflag: tar.TypeSymlink, Mode: 0o777, Linkname: app.BuildpacksLauncher})
 	}
 	var out bytes.Buffer
 	w := tar.NewWriter(&out)
