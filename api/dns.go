@@ -20,6 +20,8 @@ type CheckedHost struct {
 	Path string  `json:"path,omitempty"` // of the route; empty: all paths
 	URL  string  `json:"url"`            // where clients reach the route
 	DNS  HostDNS `json:"dns"`            // as the brain sees it
+
+	RedirectsTo string `json:"redirects_to,omitempty"` // the host of the app's primary URL; empty if this one serves the app
 }
 
 // HostDNS says whether a host name resolves to the cluster.

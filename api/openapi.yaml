@@ -8831,6 +8831,9 @@ components:
         dns:
           description: as the brain sees it.
           $ref: '#/components/schemas/HostDNS'
+        redirects_to:
+          description: the host of the app's primary URL; empty if this one serves the app.
+          type: string
     ClosedPort:
       description: A ClosedPort is a port of an app on which an instance accepts no connections from outside.
       type: object
@@ -16009,9 +16012,13 @@ components:
       type: object
       properties:
         values:
-          description: '`values` has the changed fields by name. It may also have add-route and remove-route, which work like the flags of ltc update.'
+          description: '`values` has the changed fields by name. It may also have add-route and remove-route, which work like the flags of ltc update. add-redirect and remove-redirect name a route that is to begin or stop redirecting to the primary URL.'
           type: [object, "null"]
           additionalProperties: {type: string}
+        new_variables:
+          description: '`new_variables` names variables that the caller is going to add to the app. They only cause warnings.'
+          type: array
+          items: {type: string}
         seen:
           description: '`seen` has the values that the user started from. A field that somebody else has changed since then gets an error.'
           type: object
@@ -16140,6 +16147,9 @@ components:
           type: string
         project:
           description: only in lists.
+          type: string
+        hides:
+          description: 'only in lists: the database whose URL the value replaces.'
           type: string
         user:
           description: who chose the value; set by the brain.

@@ -2,6 +2,7 @@ package app
 
 import (
 	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -27,6 +28,18 @@ func (a *App) BoundVariables(get ServiceLookup) map[string]string {
 		}
 	}
 	return all
+}
+
+// HidingWarnings says which of the named variables would replace the URL of a database if a had them as its own.
+func (a *App) HidingWarnings(names []string, get ServiceLookup) (warnings []string) {
+	bound := a.BoundVariables(get)
+	for _, name := range slices.Sorted(maps.Keys(bound)) {
+		if slices.Contains(names, name) {
+			warnings = append(warnings, fmt.Sprintf("%s replaces the URL that %s gets from %s: remove the variable to use that database",
+				name, a.Name, JoinName(bound[name], ProjectOf(a.Name))))
+		}
+	}
+	return warnings
 }
 
 // VariablesOf returns Service.Variables. clients are the apps that use s. A managed database without any counts with its usual variable,

@@ -62,3 +62,16 @@ func TestReceiversOfVariables(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 }
+
+func TestHidingWarnings(t *testing.T) {
+	get := func(string) (app.ServiceSpec, error) { return app.ServiceSpec{URLVariable: "REDIS_URL"}, nil }
+	a := app.App{Name: "web.shop", Spec: app.Spec{Services: []app.ServiceBinding{{Service: "cache"}}}}
+	if got := a.HidingWarnings([]string{"OTHER", "DATABASE_URL"}, get); got != nil {
+		t.Errorf("other variables: got %q", got)
+	}
+
+	const want = "REDIS_URL replaces the URL that web.shop gets from cache.shop: remove the variable to use that database"
+	if got := a.HidingWarnings([]string{"REDIS_URL"}, get); len(got) != 1 || got[0] != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -46,6 +46,7 @@ type Variable struct {
 	Value string `json:"value,omitempty" secret:"value"` // never in lists
 
 	Project   string    `json:"project,omitempty"`   // only in lists
+	Hides     string    `json:"hides,omitempty"`     // only in lists: the database whose URL the value replaces
 	User      string    `json:"user,omitempty"`      // who chose the value; set by the brain
 	UpdatedAt time.Time `json:"updated_at,omitzero"` // set by the brain
 	Foreign   bool      `json:"foreign,omitempty"`   // in responses: User is neither the caller nor an admin

@@ -34,7 +34,9 @@ func (s *server) draftAppUpdate(c *gin.Context, form appform.UpdateForm) (appfor
 		}
 
 		project := s.cfg.Projects.Project(app.ProjectOf(status.App.Name))
-		return appform.Update(status, project, s.cfg.Info.Domain, form, validateDraft), nil
+		draft := appform.Update(status, project, s.cfg.Info.Domain, form, validateDraft)
+		draft.Warnings = append(draft.Warnings, status.App.HidingWarnings(form.NewVariables, s.servicesOf(status.App))...)
+		return draft, nil
 	})
 }
 

@@ -89,10 +89,16 @@ func (s *server) showDeployOutput(c *gin.Context) (app.ReleaseOutput, error) {
 }
 
 func (s *server) startDeploy(c *gin.Context, r app.DeployRequest) (app.Release, error) {
+	if err := s.checkBindingsStay(r.Project, r.Variables); err != nil {
+		return app.Release{}, err
+	}
 	return s.cfg.Deploys.StartFiles(callerOf(c).Name, r)
 }
 
 func (s *server) planDeploy(c *gin.Context, r app.DeployRequest) (app.DeployPlan, error) {
+	if err := s.checkBindingsStay(r.Project, r.Variables); err != nil {
+		return app.DeployPlan{}, err
+	}
 	return s.cfg.Deploys.PlanFiles(c.Request.Context(), callerOf(c).Name, r)
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/app/appform"
 )
 
 // Limits on the DNS lookups of one request. maxReads limits the requests of a user.
@@ -56,7 +57,12 @@ func (s *server) checkProjectHosts(c *gin.Context) (all []api.CheckedHost, _ err
 			continue
 		}
 		for _, u := range webURLs(status) {
-			all = append(all, api.CheckedHost{RoutedHost: s.routedHost(status.App.Name, u.Hostname()), Path: u.Path, URL: u.String()})
+			all = append(all, api.CheckedHost{
+				RoutedHost:  s.routedHost(status.App.Name, u.Hostname()),
+				Path:        u.Path,
+				URL:         u.String(),
+				RedirectsTo: s.redirectOf(status, u),
+			})
 		}
 	}
 
@@ -64,6 +70,17 @@ func (s *server) checkProjectHosts(c *gin.Context) (all []api.CheckedHost, _ err
 	defer cancel()
 	lookUpHosts(ctx, all, s.cfg.Info)
 	return all, nil
+}
+
+// redirectOf returns the host to which one of an app's addresses redirects, or "".
+func (s *server) redirectOf(status app.Status, u *url.URL) string {
+	routes := appform.RouteSet{Status: status, Domain: s.cfg.Info.Domain}
+	for _, r := range status.App.Routes {
+		if routes.Same(r, app.Route{Host: u.Hostname(), Path: u.Path}) {
+			return status.App.RedirectHost(r, routes.Domain)
+		}
+	}
+	return ""
 }
 
 // lookUpHosts sets the DNS state of all hosts.

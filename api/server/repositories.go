@@ -45,7 +45,7 @@ func (s *server) showRepository(c *gin.Context) (app.RepositoryStatus, error) {
 }
 
 func (s *server) putRepository(c *gin.Context, r app.Repository) (app.RepositoryStatus, error) {
-	if err := prepareRepository(c, &r); err != nil {
+	if err := s.prepareRepository(c, &r); err != nil {
 		return app.RepositoryStatus{}, err
 	}
 	return inTurn(c, &s.limits.gitCalls, func(ctx context.Context) (app.RepositoryStatus, error) {
@@ -54,7 +54,7 @@ func (s *server) putRepository(c *gin.Context, r app.Repository) (app.Repository
 }
 
 func (s *server) planRepository(c *gin.Context, r app.Repository) (app.DeployPlan, error) {
-	if err := prepareRepository(c, &r); err != nil {
+	if err := s.prepareRepository(c, &r); err != nil {
 		return app.DeployPlan{}, err
 	}
 	return inTurn(c, &s.limits.gitCalls, func(ctx context.Context) (app.DeployPlan, error) {
@@ -63,10 +63,13 @@ func (s *server) planRepository(c *gin.Context, r app.Repository) (app.DeployPla
 }
 
 // prepareRepository sets r's project from the path, applies the defaults, and validates r.
-func prepareRepository(c *gin.Context, r *app.Repository) error {
+func (s *server) prepareRepository(c *gin.Context, r *app.Repository) error {
 	r.Project = c.Param("project")
 	*r = r.WithDefaults()
-	return r.Validate()
+	if err := r.Validate(); err != nil {
+		return err
+	}
+	return s.checkBindingsStay(r.Project, r.VariablesChange().Set)
 }
 
 func (s *server) syncRepository(c *gin.Context) (app.RepositoryStatus, error) {

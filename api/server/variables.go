@@ -29,7 +29,15 @@ func (s *server) listVariables(*gin.Context) ([]app.Variable, error) {
 	if s.cfg.Deploys == nil {
 		return nil, nil
 	}
-	return s.cfg.Deploys.ListVariables(), nil
+
+	all := s.cfg.Deploys.ListVariables()
+	services := s.listedServices(func(string) bool { return true })
+	for i, v := range all {
+		if v.From == "" {
+			all[i].Hides = app.HiddenBy(map[string]string{v.Name: ""}, v.Project, services)[v.Name]
+		}
+	}
+	return all, nil
 }
 
 func (s *server) showVariables(c *gin.Context) (app.ProjectVariables, error) {
@@ -55,6 +63,10 @@ func (s *server) changeVariables(c *gin.Context, change app.VariablesChange) ([]
 
 // checkBindingsStay returns an ErrConflict if a new variable would replace the URL of one of the project's databases.
 func (s *server) checkBindingsStay(project string, set map[string]string) error {
+	if len(set) == 0 || s.cfg.Deploys == nil {
+		return nil
+	}
+
 	services := s.listedServices(func(name string) bool { return app.ProjectOf(name) == project })
 	hidden := app.NewlyHiddenBy(set, project, services, s.cfg.Deploys.ListVariables())
 	if len(hidden) == 0 {

@@ -26,7 +26,11 @@ type NewAppForm struct {
 // An UpdateForm has what the user typed to change an app.
 type UpdateForm struct {
 	// Values has the changed fields by name. It may also have add-route and remove-route, which work like the flags of ltc update.
+	// add-redirect and remove-redirect name a route that is to begin or stop redirecting to the primary URL.
 	Values map[string]string `json:"values"`
+
+	// NewVariables names variables that the caller is going to add to the app. They only cause warnings.
+	NewVariables []string `json:"new_variables,omitempty"`
 
 	// Seen has the values that the user started from. A field that somebody else has changed since then gets an error.
 	Seen map[string]string `json:"seen,omitempty"`
@@ -89,6 +93,8 @@ func Update(s app.Status, project app.Project, domain string, form UpdateForm, v
 	inputs := append(inputsOf(before),
 		flag("remove-route", "", "", func(a *app.App, text string) error { return routes.Change(a, nil, []string{text}) }),
 		flag("add-route", "", "", func(a *app.App, text string) error { return routes.Change(a, []string{text}, nil) }),
+		routes.redirectInput("add-redirect", true),
+		routes.redirectInput("remove-redirect", false),
 	)
 
 	edits, refused := editsOf(inputs, form.Values, form.Seen)

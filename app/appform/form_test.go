@@ -38,11 +38,13 @@ func TestUpdate(t *testing.T) {
 		{texts{"memory-mb": "1M", "cpus": "many", "instances": "2", "sleep-after": "1ms"}, nil, "!cpus !memory-mb !sleep-after"},
 		{texts{"instances": ""}, nil, "!instances"},
 		{texts{"add-route": "no host"}, nil, "!add-route"},
+		{texts{"add-route": "www.example.com", "add-redirect": "www.example.com"}, nil, "ltc update web --add-route www.example.com"},
+		{texts{"add-redirect": "other.example.com"}, nil, "!add-redirect"},
 		{texts{"remove-route": "other"}, nil, "!remove-route"},
 		{texts{"command": strings.Repeat("x", maxValueBytes+1)}, nil, "!command"},
 		{texts{"name": "other"}, nil, "!"},
 	} {
-		draft := Update(app.Status{App: *web}, app.Project{}, "test", UpdateForm{tt.values, tt.seen}, app.App.Validate)
+		draft := Update(app.Status{App: *web}, app.Project{}, "test", UpdateForm{Values: tt.values, Seen: tt.seen}, app.App.Validate)
 		if got := outcome(draft); got != tt.want {
 			t.Errorf("%.40v: got %q, want %q; errors: %v", tt.values, got, tt.want, draft.Errors)
 		}

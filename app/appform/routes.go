@@ -80,3 +80,19 @@ func (s RouteSet) SetRedirect(a *app.App, route app.Route, on bool) error {
 	}
 	return nil
 }
+
+// redirectInput returns an input for SetRedirect. 'ltc update' has no such flag.
+func (s RouteSet) redirectInput(name string, on bool) input {
+	in := flag(name, "", "", func(a *app.App, text string) error {
+		route, err := app.ParseRoute(text)
+		if err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(a.Routes, func(r app.Route) bool { return s.Same(r, route) }) {
+			return fmt.Errorf("%s has no route %s: add that first", a.Name, text)
+		}
+		return s.SetRedirect(a, route, on)
+	})
+	in.args = nil
+	return in
+}

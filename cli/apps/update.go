@@ -229,7 +229,7 @@ func (u *updateCmd) run(cmd *cobra.Command, name string, command []string) error
 		return fmt.Errorf("update %s: %w", name, err)
 	}
 
-	for _, warning := range appform.Warnings(before.App, a) {
+	for _, warning := range append(appform.Warnings(before.App, a), u.hidingWarnings(ctx, before.App, after)...) {
 		u.st.Warn("%s", warning)
 	}
 
@@ -410,4 +410,20 @@ func strategyText(a app.App) string {
 		text += fmt.Sprintf(", at most %d at a time", o.MaxInFlight)
 	}
 	return text + o.Strategy.Caveat(&a)
+}
+
+// hidingWarnings asks the brain whether new variables of an app replace the URLs of its databases.
+func (u *updateCmd) hidingWarnings(ctx context.Context, before, after app.App) []string {
+	var form appform.UpdateForm
+	for name := range after.Env {
+		if _, had := before.Env[name]; !had {
+			form.NewVariables = append(form.NewVariables, name)
+		}
+	}
+	if len(form.NewVariables) == 0 || len(after.Services) == 0 {
+		return nil
+	}
+
+	draft, _ := u.brain.DraftAppUpdate(ctx, after.Name, form) // the update has been made anyway
+	return draft.Warnings
 }

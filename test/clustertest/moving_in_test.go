@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/appform"
 	"lattice/test/clustertest"
 	"lattice/test/fakehost"
 )
@@ -147,6 +148,33 @@ func TestFilesDeclareJobs(t *testing.T) {
 		s.must(s.RemoveApp(ctx, "report.shop", false))
 		if all := must(s.Schedules(ctx))(t); len(all) > 0 {
 			t.Errorf("the removed job has left %+v", all)
+		}
+	})
+}
+
+func TestNoVariableHidesABindingInSilence(t *testing.T) {
+	clustertest.Virtual(t, func(t *testing.T) {
+		s := newDeclaringShop(t)
+		ctx := t.Context()
+		s.databases.create("db.shop")
+		must(s.BindService(ctx, "web.shop", app.ServiceBinding{Service: "db"}))(t)
+		s.must(s.up("services: {web: {image: cluster/test, command: [show]}}"))
+
+		set := map[string]string{"DATABASE_URL": "postgres://localhost"}
+		request := app.DeployRequest{Project: "shop", Files: map[string]string{"compose.yaml": "services: {}"}, Variables: set}
+		refused := s.databases.refuses("DATABASE_URL would replace the URL")
+		refused(s.PlanDeploy(ctx, request))
+		refused(s.StartDeploy(ctx, request))
+		refused(s.PlanRepository(ctx, app.Repository{Project: "shop", URL: "https://example.com/shop.git", Variables: set}))
+
+		draft := must(s.DraftAppUpdate(ctx, "web.shop", appform.UpdateForm{NewVariables: []string{"DATABASE_URL", "OTHER"}}))(t)
+		if len(draft.Warnings) != 1 || !strings.Contains(draft.Warnings[0], "gets from db.shop") {
+			t.Errorf("the app's own variable has the warnings %q", draft.Warnings)
+		}
+
+		must(s.ChangeVariables(ctx, "shop", app.VariablesChange{Set: set, Force: true, NoDeploy: true}))(t)
+		if list := must(s.Variables(ctx))(t); len(list) != 1 || list[0].Hides != "db.shop" {
+			t.Errorf("the list is %+v", list)
 		}
 	})
 }

@@ -133,6 +133,15 @@ func (b *browser) manageDatabase(brain *host) {
 	b.click("Show the URL")
 	b.see(strings.Trim(string(query[app.Service](brain, "/services/db.shop").Credentials["uri"]), `"`))
 	b.review("database")
+
+	b.open("/apps/api.shop/settings")
+	b.click("Change variables")
+	b.click("Add a variable")
+	b.paste("dialog[open] .variable input", "REDIS_URL")
+	b.clickOn("Save", dialogButton)
+	b.see("REDIS_URL replaces the URL that api.shop gets from db.shop")
+
+	b.open("/projects/shop")
 	b.click("Unbind api")
 	b.confirm()
 
@@ -181,7 +190,13 @@ func (b *browser) manageDomains(brain *host, editor string) {
 	b.confirm()
 	awaitStatus(200)
 	b.until("the record is shown", `document.querySelector('[aria-label="DNS records"]').innerText.includes(`+js(brain.addr)+`)`)
+	b.click("Redirect " + name)
+	b.confirm()
+	b.see("Redirects to web-shop.")
 	b.review("project-domains")
+	b.click("Stop redirecting " + name)
+	b.confirm()
+	b.until("the redirect is gone", `!document.querySelector('main').innerText.includes('Redirects to')`)
 	b.click("Remove " + name)
 	b.confirm()
 	awaitStatus(404)
@@ -216,5 +231,10 @@ func (b *browser) setClusterDomain(brain *host) {
 	b.paste("dialog[open] [type=email]", "eve@example.org")
 	b.confirm()
 	b.review("cluster-domains")
-	has(b.t, fmt.Sprint(query[api.Settings](brain, "/settings")), "apps.example.org", "acme.invalid", "eve@example.org")
+
+	b.click("Change proxies")
+	b.paste("dialog[open] input", "localhost, 192.0.2.7")
+	b.confirm()
+	b.see("localhost, 192.0.2.7")
+	has(b.t, fmt.Sprint(query[api.Settings](brain, "/settings")), "apps.example.org", "acme.invalid", "eve@example.org", "192.0.2.7")
 }

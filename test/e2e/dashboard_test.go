@@ -256,10 +256,12 @@ func (b *browser) setQuota(brain *host) {
 	b.open("/quotas")
 	b.click("Quota of default")
 	b.fill("dialog input[name=instances]", "1000")
+	b.fill("dialog input[name=build_memory_mb]", "2048")
 	b.see("ltc project quota default --memory none --instances 1000 --volumes none")
 	b.confirm()
 	b.see(" of 1000")
-	brain.ltc("projects", "quota", "default", "--instances", "none")
+	b.see("Memory for each build: 2")
+	brain.ltc("projects", "quota", "default", "--instances", "none", "--build-memory", "none")
 }
 
 func (b *browser) addDomain(brain *host) {

@@ -391,3 +391,14 @@ export function ShownOnce({ secret, done, children }) {
     </div>
   </div>`;
 }
+
+// warnOnce returns a function for a dialog's run, which throws the first time that it gets certain warnings.
+// advice says how to go on.
+export function warnOnce(advice) {
+  let shown;
+  return (warnings) => {
+    if (warnings === shown) return;
+    shown = warnings;
+    throw new Error(`${warnings}\n${advice}`);
+  };
+}

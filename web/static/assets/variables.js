@@ -1,7 +1,7 @@
 // Forms for variables.
 import { html } from './lib.js';
 import { app, call, get } from './api.js';
-import { ask } from './ui.js';
+import { ask, warnOnce } from './ui.js';
 import { steps } from './actions.js';
 import { shell } from './format.js';
 
@@ -61,6 +61,7 @@ export function changeVariables(spec, revealed) {
   const had = spec.env ?? [];
   const changed = (f) => f.list.filter((v) => v.name && v.value !== undefined && v.value !== revealed?.[v.name]),
     removed = (f) => had.filter((name) => !f.list.some((v) => v.name.trim() === name));
+  const warn = warnOnce('To save it anyway, choose Save again.');
   ask({
     title: `Variables of ${spec.name}`,
     action: 'Save',
@@ -80,6 +81,12 @@ export function changeVariables(spec, revealed) {
     run: async (f) => {
       valuesOf(f.list);
       if (!changed(f).length && !removed(f).length) return 'Nothing has changed.';
+      const added = changed(f)
+        .map((v) => v.name.trim())
+        .filter((name) => !had.includes(name));
+      const { warnings } = await call('POST', app(spec.name) + '/form', { values: {}, new_variables: added });
+      if (warnings) warn(warnings.join('\n'));
+
       const { app: now } = await get(app(spec.name)),
         env = { ...now.env, ...valuesOf(changed(f)) };
       for (const name of removed(f)) delete env[name];

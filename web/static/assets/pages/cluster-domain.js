@@ -1,4 +1,4 @@
-// The cluster's domain and the source of its certificates, as in 'ltc cluster set'.
+// The cluster's domain, the source of its certificates and its proxies, as in 'ltc cluster set'.
 import { html } from '../lib.js';
 import { call, get } from '../api.js';
 import { usePolled } from '../watched.js';
@@ -27,7 +27,8 @@ function DomainSettings() {
   const url = settings['acme-url'];
   const sources = { off: "Let's Encrypt is off.", letsencrypt: "From Let's Encrypt", other: `From ${url}` };
   const actions = html`<button onClick=${() => changeDomain(settings, reload)}>Change the domain</button>
-    <button onClick=${() => changeACME(settings, reload)}>${url ? 'Change HTTPS' : 'Set up HTTPS'}</button>`;
+    <button onClick=${() => changeACME(settings, reload)}>${url ? 'Change HTTPS' : 'Set up HTTPS'}</button>
+    <button onClick=${() => changeProxies(settings, reload)}>Change proxies</button>`;
   return html`<${Section} title="Cluster domain" sub="Every app gets its default address here." actions=${actions}>
     <dl class="card kv flush">
       <dt>Domain</dt>
@@ -36,6 +37,8 @@ function DomainSettings() {
       <dd>${session.info.router_addresses?.join(', ')}</dd>
       <dt>Certificates</dt>
       <dd>${sources[authorityOf(url)]} ${url && html`<div class="muted">${settings['acme-email']}</div>`}</dd>
+      <dt>Trusted proxies</dt>
+      <dd>${settings.proxies?.replaceAll(',', ', ') || 'None'}</dd>
     </dl>
   <//>`;
 }
@@ -80,6 +83,28 @@ function changeDomain(settings, done) {
           ${session.info.router_addresses?.join(', ')}, or at your public address if the cluster is behind NAT.
         </div>
         <div class="note">The old default addresses stop working immediately. ${INTERRUPTION}</div>`,
+  });
+}
+
+function changeProxies(settings, done) {
+  askForSettings({
+    title: 'Trusted proxies',
+    form: { proxies: settings.proxies ?? '' },
+    changesOf: (f) => ({ proxies: f.proxies.trim() }),
+    done,
+    body: (f, set) =>
+      html`<${Field}
+          f=${f}
+          s=${set}
+          name="proxies"
+          label="Proxies"
+          hint="Addresses, networks, localhost or cloudflare, separated by commas"
+          placeholder="cloudflare, 10.0.0.0/8"
+        />
+        <div>
+          Routers believe what these say about a visitor's address and about HTTPS. Only list your own tunnel or proxy.
+        </div>
+        <div class="note">${INTERRUPTION}</div>`,
   });
 }
 

@@ -3,7 +3,7 @@ import { html, useEffect } from '../lib.js';
 import { app, call } from '../api.js';
 import { shortName } from '../store.js';
 import { usePolled } from '../watched.js';
-import { Choice, Empty, Failure, Field, Icon, Link, Section, Table, ask, toast } from '../ui.js';
+import { Checkbox, Choice, Empty, Failure, Field, Icon, Link, Section, Table, ask, toast, warnOnce } from '../ui.js';
 import { messagesOf } from '../app-form.js';
 import { isAdmin, mayChange } from '../session.js';
 import { shell } from '../format.js';
@@ -33,7 +33,7 @@ export function Domains({ project, apps }) {
     >
       <${Failure} error=${error} />
       ${isChecking && html`<p class="muted" role="status">Checking DNS…</p>`}
-      ${hasHosts && html`<${Hosts} hosts=${hosts} />`}
+      ${hasHosts && html`<${Hosts} hosts=${hosts} reload=${reload} />`}
       ${
         hosts?.length === 0 &&
         html`<${Empty} title="No domains" icon="Globe">
@@ -48,12 +48,12 @@ export function Domains({ project, apps }) {
     <${AllowedDomains} project=${project} />`;
 }
 
-function Hosts({ hosts }) {
+function Hosts({ hosts, reload }) {
   const lacksCertificate = hosts.some((entry) => entry.certificate.source === 'none');
   const actions = mayChange() && html`<span class="sr">Actions</span>`;
   return html`<div class="stack fit tight">
     <${Table} label="Host names" columns=${['Host name', 'Service', 'DNS', 'Certificate', actions]}>
-      ${hosts.map((entry) => html`<${Host} key=${entry.app + entry.url} entry=${entry} />`)}
+      ${hosts.map((entry) => html`<${Host} key=${entry.app + entry.url} ...${{ entry, hosts, reload }} />`)}
     <//>
     ${
       lacksCertificate &&
@@ -84,16 +84,23 @@ function State({ of: [kind, word, explanation] }) {
   </td>`;
 }
 
-function Host({ entry }) {
+function Host({ entry, hosts, reload }) {
   const route = routeOf(entry);
+  const verb = entry.redirects_to ? 'Stop redirecting' : 'Redirect';
+  const hasTarget = hosts.some((other) => other.app === entry.app && other.host !== entry.host && !other.redirects_to);
+  const redirect = () => changeRedirect(entry, reload);
   return html`<tr>
-    <td class="nowrap">${route.startsWith('*') ? route : html`<${Link} url=${entry.url} />`}</td>
+    <td class="nowrap">
+      ${route.startsWith('*') ? route : html`<${Link} url=${entry.url} />`}
+      ${entry.redirects_to && html`<div class="reason">Redirects to ${entry.redirects_to}</div>`}
+    </td>
     <td class="nowrap"><a href=${'/apps/' + entry.app}>${shortName(entry.app)}</a></td>
     <${State} of=${dnsState(entry.dns)} />
     <${State} of=${certificateState(entry.certificate)} />
     ${
       mayChange() &&
-      html`<td class="right">
+      html`<td class="right nowrap">
+        ${hasTarget && html`<button class="quiet" aria-label=${`${verb} ${route}`} onClick=${redirect}>${verb}</button>`}
         <button class="quiet" aria-label=${'Remove ' + route} onClick=${() => removeDomain(entry.app, route)}>
           <${Icon} name="Trash2" />
         </button>
@@ -132,17 +139,12 @@ function addDomain(services) {
   const likeliest = services.find((spec) => spec.urls.length) ?? services[0];
 
   // A new address may lack the password or the allow list of the others, so the user must know before it is public.
-  let shownWarnings;
-  const warnOnce = (warnings) => {
-    if (warnings === shownWarnings) return;
-    shownWarnings = warnings;
-    throw new Error(`${warnings}\nTo add it anyway, choose Add again.`);
-  };
+  const warn = warnOnce('To add it anyway, choose Add again.');
   ask({
     title: 'Add a domain',
     action: 'Add',
-    form: { route: '', service: likeliest.name },
-    command: (f) => `ltc domain add ${f.service} ${shell(f.route.trim() || 'HOST')}`,
+    form: { route: '', service: likeliest.name, redirect: false },
+    command: (f) => `ltc domain add ${f.service} ${shell(f.route.trim() || 'HOST')}${f.redirect ? ' --redirect' : ''}`,
     body: (f, set) =>
       html`<${Field}
           f=${f}
@@ -161,10 +163,36 @@ function addDomain(services) {
           label="Service"
           options=${services.map(({ name }) => [name, shortName(name)])}
         />
+        <${Checkbox}
+          f=${f}
+          s=${set}
+          name="redirect"
+          label="Redirect to the primary URL"
+          hint="For example from www.example.com to example.com"
+        />
         <p>The service keeps its other addresses, and later deploys keep this one.</p>`,
     run: async (f) => {
-      await changeRoutes(f.service, { 'add-route': f.route }, warnOnce);
-      return `${f.route.trim()} is now routed to ${shortName(f.service)}.`;
+      await changeRoutes(f.service, { 'add-route': f.route, 'add-redirect': f.redirect ? f.route : '' }, warn);
+      return `${f.route.trim()} ${f.redirect ? 'now redirects' : 'is now routed'} to ${shortName(f.service)}.`;
+    },
+  });
+}
+
+function changeRedirect(entry, done) {
+  const route = routeOf(entry),
+    service = shortName(entry.app),
+    begins = !entry.redirects_to;
+  ask({
+    title: begins ? `Redirect ${route}?` : `Stop redirecting ${route}?`,
+    action: begins ? 'Redirect' : 'Stop redirecting',
+    command: `ltc domain add ${entry.app} ${shell(route)} --redirect${begins ? '' : '=false'}`,
+    body: begins
+      ? html`<p>Its visitors are sent to the primary URL of ${service}, with the same path.</p>`
+      : html`<p>${service} will answer at this address itself. Browsers may remember the redirect.</p>`,
+    run: async () => {
+      await changeRoutes(entry.app, { [begins ? 'add-redirect' : 'remove-redirect']: route });
+      done();
+      return `${route} ${begins ? 'now redirects' : 'no longer redirects'}.`;
     },
   });
 }

@@ -13,6 +13,16 @@ const resources = [
   { key: 'volumes', flag: 'volumes', label: 'Volumes', text: String },
   { key: 'image_mb', flag: 'images', label: 'Images', unit: 'MiB', text: memory },
 ];
+const buildLimits = [
+  {
+    key: 'build_memory_mb',
+    flag: 'build-memory',
+    label: 'Memory for each build',
+    unit: 'MiB',
+    empty: "half of a cell's free memory",
+  },
+  { key: 'build_disk_mb', flag: 'build-disk', label: 'Disk for each build', unit: 'MiB', empty: '8 GiB' },
+];
 const noLimit = -1;
 
 function Usage({ project, resource: { key, label, text } }) {
@@ -26,7 +36,16 @@ function Usage({ project, resource: { key, label, text } }) {
 }
 
 // notes returns what the columns don't show.
-function notes({ fork, quota, shared_quota: shared, usage, networks, sleep_after: sleepAfter, sleep_mode: sleepMode }) {
+function notes(project) {
+  const {
+    fork,
+    quota,
+    shared_quota: shared,
+    usage,
+    networks,
+    sleep_after: sleepAfter,
+    sleep_mode: sleepMode,
+  } = project;
   const limits = resources
     .filter((r) => shared?.[r.key] !== undefined)
     .map((r) => `${r.flag} ${r.text(shared[r.key])}`);
@@ -37,6 +56,7 @@ function notes({ fork, quota, shared_quota: shared, usage, networks, sleep_after
     quota?.volume_mb !== undefined &&
       `The size limits of its volumes add up to ${memory(usage?.volume_mb ?? 0)} of ${memory(quota.volume_mb)}.`,
     unlimited && `${count(unlimited, 'instance')} without a memory limit, from before the quota.`,
+    ...buildLimits.map((r) => project[r.key] && `${r.label}: ${memory(project[r.key])}.`),
     networks && `Shared networks that its apps may join: ${networks.join(', ')}.`,
     sleepAfter &&
       sleepMode !== 'never' &&
@@ -45,23 +65,24 @@ function notes({ fork, quota, shared_quota: shared, usage, networks, sleep_after
 }
 
 function changeQuota(project, load) {
-  const flags = (f) => resources.map((r) => ` --${r.flag} ${f[r.key] === '' ? 'none' : f[r.key]}`).join('');
+  const fields = [...resources, ...buildLimits];
+  const flags = (f) => fields.map((r) => ` --${r.flag} ${f[r.key] === '' ? 'none' : f[r.key]}`).join('');
   const field = (f, set, r) =>
     html`<label class="field">
       ${r.label}
-      <span class="hint">${r.unit && r.unit + '; '}empty: no limit</span>
+      <span class="hint">${r.unit && r.unit + '; '}empty: ${r.empty ?? 'no limit'}</span>
       <input type="number" min="0" name=${r.key} value=${f[r.key]} onInput=${(e) => set(r.key, e.target.value)} />
     </label>`;
   ask({
     title: `Quota of ${project.name}`,
     action: 'Set',
-    form: Object.fromEntries(resources.map((r) => [r.key, project.quota?.[r.key] ?? ''])),
+    form: Object.fromEntries(fields.map((r) => [r.key, project.quota?.[r.key] ?? project[r.key] ?? ''])),
     command: (f) => `ltc project quota ${shell(project.name)}${flags(f)}`,
     body: (f, set) =>
-      html`${resources.map((r) => field(f, set, r))}
+      html`${fields.map((r) => field(f, set, r))}
         <p>Lowering a quota doesn't stop running instances.</p>`,
     run: async (f) => {
-      const quota = Object.fromEntries(resources.map((r) => [r.key, f[r.key] === '' ? noLimit : Number(f[r.key])]));
+      const quota = Object.fromEntries(fields.map((r) => [r.key, f[r.key] === '' ? noLimit : Number(f[r.key])]));
       await call('PATCH', '/projects/' + encodeURIComponent(project.name), { quota });
       load();
     },

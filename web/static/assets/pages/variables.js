@@ -59,7 +59,9 @@ function origin(v) {
 
 const row = (v, revealed) =>
   html`<tr>
-    <td><code>${v.name}</code></td>
+    <td>
+      <code>${v.name}</code>${v.hides && html`<div class="reason">Replaces the URL of the database ${v.hides}</div>`}
+    </td>
     ${revealed && html`<td class="main"><${Copyable} text=${valueOf(v, revealed)} label=${v.name} /></td>`}
     <td class="main wrap">${origin(v)}</td>
     <td class="nowrap" title=${moment(v.updated_at)}>${since(v.updated_at)} ago</td>
