@@ -22,13 +22,11 @@ const (
 	launchCNB     launcher = "cnb"     // the same, with the variables of Cloud Native Buildpacks
 )
 
-const cnbLauncher = "/cnb/lifecycle/launcher"
-
 // prefix returns the arguments that precede the text of a command.
 func (l launcher) prefix() []string {
 	switch l {
 	case launchCNB:
-		return append([]string{cnbLauncher, "--"}, vcap.ProfileShell()...)
+		return append([]string{app.BuildpacksLauncher, "--"}, vcap.ProfileShell()...)
 	case launchProfile:
 		return vcap.ProfileShell()
 	case launchBash:
@@ -40,7 +38,7 @@ func (l launcher) prefix() []string {
 // formerPrefixes returns the prefixes that are no longer written. Apps keep them until they get another droplet or command.
 func formerPrefixes() map[launcher][]string {
 	return map[launcher][]string{
-		launchCNB: {cnbLauncher, "--", "/bin/sh", "-c"},
+		launchCNB: {app.BuildpacksLauncher, "--", "/bin/sh", "-c"},
 		launchProfile: {"/bin/sh", "-c", `exec "$(command -v bash || echo /bin/sh)" -c 'for f in ../profile.d/* .profile.d/*.sh ./.profile; ` +
 			`do [ -f "$f" ] && . "$f"; done; eval "$0"' "$1"`, "sh"},
 	}

@@ -25,7 +25,7 @@ func readProcfile(source *archive) (commands map[string]string, needsYAML bool) 
 
 	data, _ := io.ReadAll(io.LimitReader(f, maxInfoBytes)) // the build fails if it is damaged
 	commands = parseProcfile(string(data))
-	return commands, !maps.Equal(commands, procfile.Commands(string(data)))
+	return commands, !maps.Equal(commands, procfile.Commands(string(data))) || !procfile.IsPlain(string(data))
 }
 
 // parseProcfile returns the commands by process type. Cloud Foundry reads the file as YAML, so a command may be in quotes or
@@ -38,7 +38,11 @@ func parseProcfile(text string) map[string]string {
 		return all
 	}
 
-	for _, f := range yaml.Fields(docs[0]) {
+	fields := yaml.Fields(docs[0])
+	if len(fields) > 0 { // an indented line continues a command, even if it has a colon
+		maps.DeleteFunc(all, func(kind, _ string) bool { return !yaml.HasField(docs[0], kind) })
+	}
+	for _, f := range fields {
 		kind, command := f.Key.Value, strings.TrimSpace(f.Value.Value)
 		if f.Value.Tag == "!!str" && procfile.IsType(kind) && !strings.HasPrefix(all[kind], command) { // a shell finds comments
 			all[kind] = command

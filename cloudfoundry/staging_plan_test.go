@@ -107,6 +107,7 @@ func TestPlanStaging(t *testing.T) {
 
 		{files: textByName{"Procfile": "web: echo \"a #b\" # c\r\nworker: b"}},
 		{files: textByName{"Procfile": "web: \"$HOME/a\" b"}},
+		{files: textByName{"Procfile": "web: rake\n  db:migrate"}, want: "Procfile: web: rake db:migrate|"},
 		{files: textByName{"Procfile": "\ufeffweb: a"}, want: "Procfile: web: a|"},
 		{files: textByName{"Procfile": "---\nweb: 'a $PORT'\nb: >\n  c\n  d\ne: f\n  g\nh: |\n  i\n  'j'\n"},
 			want: `Procfile: b: c d|e: f g|h: eval $'i\n\'j\''|web: a $PORT|`},

@@ -70,34 +70,34 @@ func GivenImages(ctx context.Context, e *apply.Env, project string, images sourc
 // Directory is like Prepare for a directory that has a source.Recipe. The directory is
 // built, and the plan gives the image and the variables in env to the app with the given full name. An existing app
 // loses the variables that only an earlier call gave it, and keeps all other settings.
-func Directory(ctx context.Context, e *apply.Env, name, dir string, env map[string]string, preview bool) (*plan.Deployment, error) {
+func Directory(
+	ctx context.Context, e *apply.Env, name string, from source.Buildable, env map[string]string, preview bool,
+) (*plan.Deployment, error) {
 	short, project := app.SplitName(name)
 	a, err := appOrDefault(ctx, e, name)
 	if err != nil {
 		return nil, err
 	}
 
-	recipe := source.RecipeOf(dir)
-	dockerfile := source.ReadDockerfile(dir)
 	stored := app.ReleaseSource{App: name, Variables: []string{"*"}, BuildArgs: []string{"*"}}
-	if recipe != source.FromBuildpacks {
+	if from.Recipe != source.FromBuildpacks {
 		// A Dockerfile only gets the variables that it declares, because builds act on some others, such as HTTP_PROXY.
-		stored.BuildArgs = dockerfile.Args
+		stored.BuildArgs = from.Dockerfile.Args
 	}
 	args := buildArgs(stored, env)
 	stored.Apps = map[string]app.AppInputs{name: {Build: source.DigestOf(args)}}
 
 	image := app.ClusterImagePrefix + project + "/" + short
 	if !preview {
-		build := recipe.Apply(app.Build{Image: image, Source: filepath.Base(dir), Args: args})
+		build := from.Recipe.Apply(app.Build{Image: image, Source: filepath.Base(from.Dir), Args: args})
 		r := app.BuildRequest{Build: build, Project: apply.BuildProject(name)}
-		e.Progress.Info("%s", announcements[recipe])
-		if r.Secrets, err = BuildSecrets(ctx, e, project, dockerfile); err != nil {
+		e.Progress.Info("%s", announcements[from.Recipe])
+		if r.Secrets, err = BuildSecrets(ctx, e, project, from.Dockerfile); err != nil {
 			return nil, err
 		}
 
 		made, err := images.Folded(e, func(e *apply.Env) (app.BuildResult, error) {
-			return images.Build(ctx, e, r, dir, images.BuildTarget{Apps: []app.App{a}})
+			return images.Build(ctx, e, r, from.Dir, images.BuildTarget{Apps: []app.App{a}})
 		})
 		if err != nil {
 			return nil, err

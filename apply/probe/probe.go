@@ -64,18 +64,29 @@ func (p Prober) Pages(ctx context.Context, apps []string) (pages []Page) {
 }
 
 // Working returns the Pages that answer without an error now. It wakes no app.
-func (p Prober) Working(ctx context.Context, apps []string) []Page {
-	pages := p.Pages(ctx, apps)
+func (p Prober) Working(ctx context.Context, apps []string) (pages []Page) {
+	for _, result := range p.Glance(ctx, p.Pages(ctx, apps)) {
+		if result.Verdict == Works {
+			pages = append(pages, result.Page)
+		}
+	}
+	return pages
+}
+
+// Glance asks each page once, and waits at most 2 seconds. The verdict is Works or Unknown.
+func (p Prober) Glance(ctx context.Context, pages []Page) []Result {
+	results := make([]Result, len(pages))
 	var asking sync.WaitGroup
 	for i, page := range pages {
 		asking.Go(func() {
-			if code := p.requestStatus(ctx, page, 0, baselineTimeout); code == 0 || code >= http.StatusInternalServerError {
-				pages[i] = Page{}
+			results[i] = Result{Page: page, Code: p.requestStatus(ctx, page, 0, baselineTimeout)}
+			if code := results[i].Code; code != 0 && code < http.StatusInternalServerError {
+				results[i].Verdict = Works
 			}
 		})
 	}
 	asking.Wait()
-	return slices.DeleteFunc(pages, func(page Page) bool { return page.App == "" })
+	return results
 }
 
 // pagesOf returns the pages of an app that may speak HTTP.

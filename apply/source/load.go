@@ -15,7 +15,6 @@ import (
 
 	"lattice/api"
 	"lattice/app"
-	"lattice/app/human"
 	"lattice/apply"
 	"lattice/apply/compose"
 	"lattice/apply/localpath"
@@ -424,27 +423,6 @@ func (d *Files) addSpecs(specs []manifest.Spec, dir string, local []manifest.Loc
 	return nil
 }
 
-// renameApps changes the names of apps, also where others refer to them.
-func renameApps(specs []manifest.Spec, rename func(string) string) {
-	for i := range specs {
-		s := &specs[i]
-		s.App.Name = rename(s.App.Name)
-		for i, d := range s.DependsOn {
-			s.DependsOn[i].App = rename(d.App)
-		}
-		for i, name := range s.App.PlacementRules.Avoid {
-			s.App.PlacementRules.Avoid[i] = rename(name)
-		}
-	}
-}
-
-// RenameSecrets changes the names of secrets.
-func RenameSecrets(secrets []compose.Secret, rename func(string) string) {
-	for i := range secrets {
-		secrets[i].Name = rename(secrets[i].Name)
-	}
-}
-
 // keepVolumes leaves the volumes of apps in a Compose project although the apps themselves are in
 // the default project, which may also contain apps from other Compose projects.
 func keepVolumes(specs []manifest.Spec, project string) {
@@ -457,44 +435,9 @@ func keepVolumes(specs []manifest.Spec, project string) {
 	}
 }
 
-// ReadFile reads a file of at most manifest.MaxBytes.
-func ReadFile(reader *safefs.Reader, path string) (compose.File, error) {
-	content, err := readLimited(reader, path)
-	if err != nil {
-		return compose.File{}, apply.Fail(apply.BadFile, fmt.Errorf("read %s: %w", path, err))
-	}
-	return compose.File{Name: path, Content: content}, nil
-}
-
-func readLimited(reader *safefs.Reader, path string) ([]byte, error) {
-	f, err := reader.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-
-	content, err := io.ReadAll(io.LimitReader(f, manifest.MaxBytes+1))
-	if err != nil {
-		return nil, err
-	}
-	if len(content) > manifest.MaxBytes {
-		return nil, fmt.Errorf("is larger than %s", human.Size(manifest.MaxBytes))
-	}
-	return content, nil
-}
-
 // TagOf returns the name of the tag that an app of the files uses.
 func TagOf(s manifest.Spec) api.TagName {
 	return api.TagName{Project: app.ProjectOf(s.App.Name), Name: s.App.ComposeImage()}
-}
-
-func renameLogDrains(drains []app.LogDrain, rename func(string) string) {
-	for i := range drains {
-		drains[i].Name = rename(drains[i].Name)
-		for k, name := range drains[i].Apps {
-			drains[i].Apps[k] = rename(name)
-		}
-	}
 }
 
 // OmitsService reports whether any of the apps is missing from the Compose files. Other files and profiles of the

@@ -14,10 +14,8 @@ import (
 	"lattice/app"
 	"lattice/apply"
 	"lattice/apply/compose"
-	"lattice/apply/localpath"
 	"lattice/apply/manifest"
 	"lattice/apply/yaml"
-	"lattice/internal/procfile"
 )
 
 // ProcfileName is the file that lists an app's processes on Heroku and similar platforms.
@@ -35,72 +33,6 @@ const ProcfileDir = ".procfile"
 
 // IsFromProcfile reports whether a Compose project's directory, or an app.App.AppliedFrom, is in ProcfileDir.
 func IsFromProcfile(dir string) bool { return filepath.Base(filepath.Dir(dir)) == ProcfileDir }
-
-// Processes are what a directory says about its processes.
-type Processes struct {
-	File     string            // that lists them, as messages name it
-	Commands map[string]string // by process type; empty if there is no such file
-	Ignored  []int             // the numbers of the lines that are neither a process nor a comment, from 1
-}
-
-// ReadProcesses reads a directory's Procfile, or else the commands in its railway.json.
-func ReadProcesses(dir string) (Processes, error) {
-	for _, name := range []string{ProcfileName, "railway.json"} {
-		path := filepath.Join(dir, name)
-		if !localpath.IsFile(path) {
-			continue
-		}
-
-		file, err := ReadFile(nil, path)
-		if err != nil {
-			return Processes{}, err
-		}
-		if name == ProcfileName {
-			return parseProcfile(string(file.Content)), nil
-		}
-		return parseRailwayFile(file.Content), nil
-	}
-	return Processes{}, nil
-}
-
-// parseProcfile also accepts spaces around the process type.
-func parseProcfile(text string) Processes {
-	p := Processes{File: "the " + ProcfileName, Commands: map[string]string{}}
-	for i, line := range strings.Split(strings.TrimPrefix(text, "\uFEFF"), "\n") {
-		process, command, _ := strings.Cut(line, ":")
-		found := procfile.Commands(strings.TrimSpace(process) + ":" + command)
-		maps.Copy(p.Commands, found)
-		if line = strings.TrimSpace(line); len(found) == 0 && line != "" && line[0] != '#' {
-			p.Ignored = append(p.Ignored, i+1)
-		}
-	}
-	return p
-}
-
-// parseRailwayFile returns no commands unless the file has one to start the app.
-func parseRailwayFile(content []byte) Processes {
-	var file struct {
-		Deploy struct {
-			StartCommand     string
-			PreDeployCommand any // a command line, or a list of them
-		}
-	}
-	if json.Unmarshal(content, &file) != nil || strings.TrimSpace(file.Deploy.StartCommand) == "" {
-		return Processes{}
-	}
-
-	commands := map[string]string{WebProcess: file.Deploy.StartCommand}
-	lines, isList := file.Deploy.PreDeployCommand.([]any)
-	if !isList {
-		lines = []any{file.Deploy.PreDeployCommand}
-	}
-	for _, line := range lines {
-		if text, _ := line.(string); text != "" {
-			commands[releaseProcess] = strings.TrimPrefix(commands[releaseProcess]+" && "+text, " && ")
-		}
-	}
-	return Processes{File: "railway.json", Commands: commands}
-}
 
 // completeProcesses adds to the services of a Procfile what their Compose file can't say. All get the databases of the web process, whose
 // bindings are the user's. Unless the project has the variable PORT, the web process's port is only a first guess.
@@ -121,12 +53,26 @@ func completeProcesses(specs []manifest.Spec, project string, vars app.ProjectVa
 	}
 }
 
+// ProcessesBehind returns the sorted names of the apps that get the bindings of web at each deploy, and have others now.
+func ProcessesBehind(web app.App, apps []app.Status) (names []string) {
+	if !IsFromProcfile(web.AppliedFrom) || len(web.Routes) == 0 {
+		return nil
+	}
+	for _, s := range apps {
+		isSibling := s.App.AppliedFrom == web.AppliedFrom && app.ProjectOf(s.App.Name) == app.ProjectOf(web.Name) && s.App.Name != web.Name
+		if isSibling && !slices.Equal(s.App.Services, web.Services) {
+			names = append(names, s.App.Name)
+		}
+	}
+	return slices.Sorted(slices.Values(names))
+}
+
 // A ProcfileApp is a directory with a Procfile, which is deployed as a Compose project.
 type ProcfileApp struct {
 	Name      string            // as which the directory is deployed
 	Project   string            // for a fork, its parent
 	Dir       string            // the build context, as the Compose file names it
-	Processes map[string]string // the commands, by process type
+	Processes map[string]string // as in Processes.Commands
 
 	Recipe    Recipe
 	Port      int               // the default of PORT; 0: app.DefaultPort
@@ -187,11 +133,13 @@ func (p ProcfileApp) service(process string) map[string]any {
 		"environment": env,
 		"env_file":    []any{map[string]any{"path": ".env", "required": false}},
 	}
-	if p.Recipe == FromBuildpacks {
+	switch line := p.Processes[process]; {
+	case line == "":
+	case p.Recipe == FromBuildpacks:
 		s["entrypoint"] = []string{app.BuildpacksLauncher, "--"}
-		s["command"] = commandOf(p.Processes[process])
-	} else { // the image's entrypoint might ignore its arguments, and make every process a web server
-		s["entrypoint"] = commandOf(p.Processes[process])
+		s["command"] = commandOf(line)
+	default: // the image's entrypoint might ignore its arguments, and make every process a web server
+		s["entrypoint"] = commandOf(line)
 	}
 
 	if process == releaseProcess {

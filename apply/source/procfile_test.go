@@ -92,16 +92,26 @@ func FuzzProcfileCommandsStayAsWritten(f *testing.F) {
 	})
 }
 
-func TestParseProcesses(t *testing.T) {
-	for want, got := range map[string]Processes{
-		"map[release:b web:a worker:c] [4 6]": parseProcfile("\uFEFFweb: a\n  worker: c\n# x: y\n  --flag\nrelease : b\nidle:\n"),
-		"map[web:a] []":                       parseRailwayFile([]byte(`{"deploy": {"startCommand": "a"}}`)),
-		"map[release:b web:a] []":             parseRailwayFile([]byte(`{"deploy": {"startCommand": "a", "preDeployCommand": "b"}}`)),
-		"map[release:b && c web:a] []":        parseRailwayFile([]byte(`{"deploy": {"startCommand": "a", "preDeployCommand": ["b", "c"]}}`)),
-		"map[] []":                            parseRailwayFile([]byte(`{"deploy": {"preDeployCommand": "b"}}`)),
-	} {
-		if text := fmt.Sprint(got.Commands, got.Ignored); text != want {
-			t.Errorf("got %s, want %s", text, want)
-		}
+func TestProcessesBehind(t *testing.T) {
+	process := func(name, from string, services ...app.ServiceBinding) app.Status {
+		var s app.Status
+		s.App.Name = name
+		s.App.AppliedFrom = from
+		s.App.Services = services
+		return s
+	}
+
+	const from = "push:/" + ProcfileDir + "/shop"
+	db := app.ServiceBinding{Service: "db"}
+	web := process("web.shop", from, db)
+	web.App.Routes = []app.Route{{Host: "shop"}}
+	clock := process("clock.shop", from, db)
+	all := []app.Status{web, clock, process("worker.shop", from), process("worker.fork", from), process("blog.shop", "push:/blog")}
+
+	if got := ProcessesBehind(web.App, all); !slices.Equal(got, []string{"worker.shop"}) {
+		t.Errorf("got %q for the web process", got)
+	}
+	if got := ProcessesBehind(clock.App, all); got != nil {
+		t.Errorf("got %q for another process", got)
 	}
 }

@@ -2,6 +2,7 @@ package source
 
 import (
 	"cmp"
+	"encoding/json"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -35,6 +36,23 @@ func RecipeOf(dir string) Recipe {
 		return StaticSite
 	}
 	return ""
+}
+
+// A Buildable is a directory, with what a deploy knows about its build.
+type Buildable struct {
+	Dir        string
+	Recipe     Recipe
+	Dockerfile Dockerfile // zero unless the recipe is FromDockerfile
+}
+
+// ReadBuildable describes a directory. If its Dockerfile can't be read, the build says why.
+func ReadBuildable(dir string) Buildable {
+	b := Buildable{Dir: dir, Recipe: RecipeOf(dir)}
+	if b.Recipe == FromDockerfile {
+		file, _ := ReadFile(nil, filepath.Join(dir, "Dockerfile"))
+		b.Dockerfile = parseDockerfile(string(file.Content))
+	}
+	return b
 }
 
 // AdviceOnSource says what a directory needs in order to be deployed.
@@ -73,6 +91,7 @@ type Dockerfile struct {
 	Args    []string // the names that ARG declares
 	Secrets []string // the IDs that RUN --mount=type=secret uses
 	Ports   []int    // the TCP ports that its last stage exposes by number, without the base image's
+	Program string   // the first word of that stage's ENTRYPOINT, or else of its CMD; empty if it has neither
 }
 
 var (
@@ -80,13 +99,8 @@ var (
 	argWord      = regexp.MustCompile(`(\w[\w.-]*)(?:=(?:"(?:\\.|[^"])*"|'[^']*'|\S)*)?`) // NAME or NAME=DEFAULT
 )
 
-// ReadDockerfile describes the Dockerfile in a directory. If that can't be read, the result is zero, and the build says why.
-func ReadDockerfile(dir string) Dockerfile {
-	file, _ := ReadFile(nil, filepath.Join(dir, "Dockerfile"))
-	return parseDockerfile(string(file.Content))
-}
-
 func parseDockerfile(text string) (d Dockerfile) {
+	var entrypoint, command string
 	for line := range strings.Lines(continuation.ReplaceAllString(text, " ")) {
 		words := strings.Fields(line)
 		if len(words) == 0 {
@@ -96,6 +110,11 @@ func parseDockerfile(text string) (d Dockerfile) {
 		switch strings.ToUpper(words[0]) {
 		case "FROM":
 			d.Ports = nil
+			entrypoint, command = "", ""
+		case "ENTRYPOINT":
+			entrypoint = programOf(words[1:])
+		case "CMD":
+			command = programOf(words[1:])
 		case "ARG":
 			for _, match := range argWord.FindAllStringSubmatch(strings.Join(words[1:], " "), -1) {
 				d.Args = append(d.Args, match[1])
@@ -107,10 +126,23 @@ func parseDockerfile(text string) (d Dockerfile) {
 		}
 	}
 
+	d.Program = cmp.Or(entrypoint, command)
 	d.Args = apply.SortedSet(d.Args)
 	d.Secrets = apply.SortedSet(d.Secrets)
 	d.Ports = slices.Compact(slices.Sorted(slices.Values(d.Ports)))
 	return d
+}
+
+// programOf returns the program in the arguments of CMD or ENTRYPOINT, which are a JSON list or a line for the shell.
+func programOf(words []string) string {
+	var list []string
+	if json.Unmarshal([]byte(strings.Join(words, " ")), &list) == nil {
+		words = list
+	}
+	if i := slices.IndexFunc(words, func(word string) bool { return word != "exec" }); i >= 0 {
+		return words[i]
+	}
+	return ""
 }
 
 // tcpPorts returns the ports among the arguments of EXPOSE that are single TCP ports.

@@ -30,16 +30,21 @@ func TestRecipeOf(t *testing.T) {
 }
 
 var dockerfiles = map[string]string{
-	"FROM a\n# ARG A\nRUN echo ARG B":      "{[] [] []}",
-	"ARG B=1\nFROM a\n  arg A\nARG B":      "{[A B] [] []}",
-	"ARG A \\\r\n  B=x\r\nENV C=1":         "{[A B] [] []}",
-	`ARG A="no HTTP_PROXY here" B='x y' C`: "{[A B C] [] []}",
-	"ARG *":                                "{[] [] []}",
+	"FROM a\n# ARG A\nRUN echo ARG B":      "{[] [] [] }",
+	"ARG B=1\nFROM a\n  arg A\nARG B":      "{[A B] [] [] }",
+	"ARG A \\\r\n  B=x\r\nENV C=1":         "{[A B] [] [] }",
+	`ARG A="no HTTP_PROXY here" B='x y' C`: "{[A B C] [] [] }",
+	"ARG *":                                "{[] [] [] }",
 
-	"FROM a\nEXPOSE 80\nFROM b\nexpose 3000/tcp 53/udp $PORT 1-9\nEXPOSE 443 3000": "{[] [] [443 3000]}",
+	"FROM a\nEXPOSE 80\nFROM b\nexpose 3000/tcp 53/udp $PORT 1-9\nEXPOSE 443 3000": "{[] [] [443 3000] }",
 
-	"RUN --mount=type=cache,target=/c \\\n# why\n  --mount=type=secret,id=npmrc,target=/.npmrc npm ci": "{[] [npmrc] []}",
-	"RUN --mount=target=/run/TOKEN,type=secret a\nRUN echo --mount=type=secret,id=text":                "{[] [TOKEN] []}",
+	"CMD /a\nFROM b":                            "{[] [] [] }",
+	"FROM a\nCMD exec /bin/a -b":                "{[] [] [] /bin/a}",
+	"ENTRYPOINT [ \"./a\", \\\n \"b\" ]\nCMD c": "{[] [] [] ./a}",
+	"ENTRYPOINT []\nCMD [\"c\"]":                "{[] [] [] c}",
+
+	"RUN --mount=type=cache,target=/c \\\n# why\n  --mount=type=secret,id=npmrc,target=/.npmrc npm ci": "{[] [npmrc] [] }",
+	"RUN --mount=target=/run/TOKEN,type=secret a\nRUN echo --mount=type=secret,id=text":                "{[] [TOKEN] [] }",
 }
 
 func TestParseDockerfile(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"lattice/api"
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/apply/source"
 	"lattice/cli/cmdutil"
 )
 
@@ -131,6 +132,10 @@ func awaitBinding(ctx context.Context, st *cmdutil.Streams, c *client.Client, na
 
 	return awaitRollout(ctx, st, c, now.App, w, func(_ app.Status, text string) error {
 		st.Success(name, "%s", cmp.Or(text, name+" is changing."))
+		apps, _ := c.Apps(ctx) // the binding has been changed anyway
+		if others := source.ProcessesBehind(now.App, apps); len(others) > 0 {
+			st.Warn("this change only reaches %s with the next deploy: run '%s deploy', or push again", strings.Join(others, ", "), st.Program)
+		}
 		return nil
 	})
 }

@@ -55,8 +55,7 @@ type child struct {
 	checkout string
 	web      *await.PortSearch // the web app of a directory without a Compose file or app files; may be nil
 	existing []app.Status      // the apps before the deploy of such a directory
-	otherWay string            // becomes the advice if the web app is new, and fails
-	advice   string            // ends the error, unless there is better advice
+	advice   string            // ends the error if the web app is new and fails, unless there is better advice
 	result   result
 	final    atomic.Bool // it's too late to cancel
 }
@@ -105,7 +104,7 @@ func childMain() error {
 	if err := c.run(ctx); err != nil && c.final.Load() {
 		c.Progress.Warn("%s", errorText(err, c.checkout))
 	} else if err != nil && !errors.Is(err, errHeld) {
-		c.result.Error = errorText(err, c.checkout) + cmp.Or(refusalAdvice(err), c.variablesAdvice(err), c.advice)
+		c.result.Error = errorText(err, c.checkout) + cmp.Or(refusalAdvice(err), c.variablesAdvice(err), c.webAdvice(err))
 		c.result.Temporary = isTemporary(err)
 		_, c.result.Remedies = app.SplitRemedies(err)
 	}
@@ -206,7 +205,7 @@ func (c *child) run(ctx context.Context) error {
 	executor := execute.Executor{Env: &c.Env, Steps: c.progress, BeforePrune: commit, Rehearsals: childRehearsals{c}}
 	if _, err := executor.Run(ctx, d); err != nil {
 		if newWeb != nil && newWeb.Err != nil {
-			c.advice = c.otherWay
+			return webFailure{err}
 		}
 		return err
 	}
@@ -349,12 +348,13 @@ func (c *child) prepare(ctx context.Context) (*plan.Deployment, error) {
 		if src.Paths != nil {
 			break
 		}
-		hasProcfile, err := c.useProcfile(ctx, &src)
+		from := source.ReadBuildable(dir)
+		hasProcfile, err := c.useProcfile(ctx, from, &src)
 		if err != nil {
 			return nil, err
 		}
 		if !hasProcfile {
-			return c.prepareSingleApp(ctx, dir, pinned)
+			return c.prepareSingleApp(ctx, from, pinned)
 		}
 	}
 

@@ -3,6 +3,7 @@ package deploys
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -31,47 +32,56 @@ var errNothingToDeploy = app.Invalid("there is nothing to deploy: " + source.Adv
 func (c *child) singleApp() string { return app.JoinName(c.sourceName(), c.Deploy.Project) }
 
 // prepareSingleApp builds a directory, and returns the plan that gives the image to one app.
-func (c *child) prepareSingleApp(ctx context.Context, dir string, pinned source.GivenImages) (*plan.Deployment, error) {
+func (c *child) prepareSingleApp(ctx context.Context, from source.Buildable, pinned source.GivenImages) (*plan.Deployment, error) {
 	name := c.singleApp()
 	env := c.environment(c.Deploy.Commit)
-	recipe := source.RecipeOf(dir)
-	c.web = &await.PortSearch{App: name, Exposed: source.ReadDockerfile(dir).Ports, IsWeb: recipe != source.FromDockerfile}
+	c.web = &await.PortSearch{App: name, Exposed: from.Dockerfile.Ports, IsWeb: from.Recipe != source.FromDockerfile}
 	if len(pinned) > 0 {
 		return prepare.DirectoryImage(ctx, &c.Env, name, pinned, env)
 	}
 
-	if recipe == "" {
+	if from.Recipe == "" {
 		return nil, errNothingToDeploy
 	}
 	if c.Reset {
 		c.Progress.Warn("nothing is reset, because without a Compose file or an app file that would remove all routes and volumes: "+
 			"undo single settings, which 'ltc status %s' lists", name)
 	}
-	whole := source.Input{Paths: []string{dir}}
+	whole := source.Input{Paths: []string{from.Dir}}
 	if err := c.checkHold(map[string]source.Input{"": whole, name: whole}); err != nil {
 		return nil, err
 	}
-	return prepare.Directory(ctx, &c.Env, name, dir, env, c.Preview)
+
+	if from.Recipe == source.StaticSite {
+		links, err := removeBrokenLinks(from.Dir)
+		if err != nil {
+			return nil, fmt.Errorf("check the site's links: %w", err)
+		}
+		for _, link := range links {
+			c.Progress.Warn("%q isn't served, because it's a link to nothing within the site: put the file itself there", link)
+		}
+	}
+	return prepare.Directory(ctx, &c.Env, name, from, env, c.Preview)
 }
 
-// useProcfile points src at a Compose file for the Procfile in src.Dir. It reports false if the directory is deployed as a single app.
-func (c *child) useProcfile(ctx context.Context, src *source.Source) (bool, error) {
-	found, err := source.ReadProcesses(src.Dir)
-	if err != nil || source.RecipeOf(src.Dir) == "" {
+// useProcfile points src at a Compose file for the Procfile in from. It reports false if the directory is deployed as a single app.
+func (c *child) useProcfile(ctx context.Context, from source.Buildable, src *source.Source) (bool, error) {
+	found, err := source.ReadProcesses(from)
+	if err != nil || from.Recipe == "" {
 		return false, err
 	}
 	if c.existing, err = c.Brain.Apps(ctx); err != nil {
 		return false, fmt.Errorf("list the apps: %w", err)
 	}
-	for _, line := range found.Ignored {
-		c.Progress.Warn("line %d of the Procfile is ignored, because it isn't of the form NAME: COMMAND", line)
+	for _, warning := range found.Warnings {
+		c.Progress.Warn("%s", warning)
 	}
 
 	processes := found.Commands
 	if len(processes) == 0 {
 		return false, c.checkNoProcesses()
 	}
-	p, err := c.describeProcfile(ctx, src.Dir, processes)
+	p, err := c.describeProcfile(ctx, from, processes)
 	if err != nil {
 		return false, err
 	}
@@ -79,6 +89,9 @@ func (c *child) useProcfile(ctx context.Context, src *source.Source) (bool, erro
 		return false, c.warnOfProcfile(p, found.File)
 	}
 
+	for _, note := range found.Notes {
+		c.Progress.Info("note: %s", note)
+	}
 	content, err := p.ComposeFile()
 	if err != nil {
 		return false, err
@@ -88,11 +101,11 @@ func (c *child) useProcfile(ctx context.Context, src *source.Source) (bool, erro
 	src.ComposeFiles = []string{filepath.Join(src.Dir, "compose.yaml")}
 	src.Generated = fmt.Sprintf("%s (%s), built with %s",
 		found.File, strings.Join(slices.Sorted(maps.Keys(processes)), ", "), p.Recipe.Means())
-	if processes[source.WebProcess] != "" {
+	if command, hasWeb := processes[source.WebProcess]; hasWeb {
 		c.web = &await.PortSearch{App: app.JoinName(p.ServiceName(source.WebProcess), c.Deploy.Project), IsWeb: true}
-		if p.Recipe == source.FromDockerfile {
+		if p.Recipe == source.FromDockerfile && command != "" {
 			host := app.App{Name: c.web.App}.DefaultHost(0)
-			c.otherWay = fmt.Sprintf("\nIf %s was written for buildpacks, this compose.yaml runs the Dockerfile's own command:\n"+
+			c.advice = fmt.Sprintf("\nIf %s was written for buildpacks, this compose.yaml runs the Dockerfile's own command:\n"+
 				"services: {web: {build: ., env_file: [{path: .env, required: false}], x-lattice: {routes: [%s]}}}", found.File, host)
 		}
 	}
@@ -103,13 +116,28 @@ func (c *child) useProcfile(ctx context.Context, src *source.Source) (bool, erro
 	return true, os.WriteFile(src.ComposeFiles[0], content, 0o644)
 }
 
-func (c *child) describeProcfile(ctx context.Context, dir string, processes map[string]string) (p source.ProcfileApp, err error) {
+// A webFailure is the error of a deploy whose new web app has failed.
+type webFailure struct{ error }
+
+func (f webFailure) Unwrap() error { return f.error }
+
+// webAdvice returns a line to append to a webFailure, or "".
+func (c *child) webAdvice(err error) string {
+	if _, isOfWeb := errors.AsType[webFailure](err); isOfWeb {
+		return c.advice
+	}
+	return ""
+}
+
+func (c *child) describeProcfile(
+	ctx context.Context, from source.Buildable, processes map[string]string,
+) (p source.ProcfileApp, err error) {
 	p = source.ProcfileApp{
 		Name:      c.sourceName(),
 		Project:   cmp.Or(c.Variables.Provided[provided.ForkOf], c.Deploy.Project),
-		Dir:       dir,
+		Dir:       from.Dir,
 		Processes: processes,
-		Recipe:    source.RecipeOf(dir),
+		Recipe:    from.Recipe,
 	}
 
 	if p.Recipe == source.FromBuildpacks {
@@ -117,7 +145,7 @@ func (c *child) describeProcfile(ctx context.Context, dir string, processes map[
 		return p, nil
 	}
 
-	dockerfile := source.ReadDockerfile(dir)
+	dockerfile := from.Dockerfile
 	p.Args = dockerfile.Args
 	if len(dockerfile.Ports) > 0 {
 		p.Port = dockerfile.Ports[0]
@@ -152,7 +180,7 @@ func (c *child) checkNoProcesses() error {
 // migration twice, or a second worker.
 func (c *child) warnOfProcfile(p source.ProcfileApp, file string) error {
 	unused := slices.Sorted(maps.Keys(p.Processes))
-	if p.Recipe == source.FromBuildpacks {
+	if p.Recipe == source.FromBuildpacks || p.Processes[source.WebProcess] == "" {
 		unused = slices.DeleteFunc(unused, func(process string) bool { return process == source.WebProcess })
 	}
 	if len(unused) == 0 {

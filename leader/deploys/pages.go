@@ -76,11 +76,8 @@ func (r *Runner) verify(l *runningRelease) (failure error) {
 		return a == nil || a.DesiredInstances() == 0
 	})
 
-	var skipped []probe.Page
-	l.edit(func(*record) { skipped = l.skippedPages })
-	for _, page := range skipped {
-		l.printf("Not checked: %s, because it was asleep or didn't work before the release.", page)
-	}
+	r.reportOtherPages(l, rec)
+	r.reportCrashes(l, rec)
 
 	for _, result := range r.prober().Verify(l.ctx, pages, r.rulesFor(rec)) {
 		if isCancelled := l.ctx.Err() != nil && r.term.Err() == nil; isCancelled && result.Verdict == probe.Unknown {
@@ -110,6 +107,48 @@ func (r *Runner) verify(l *runningRelease) (failure error) {
 		rec.Unattended = rec.Unattended || (x != nil && !x.isSeen)
 	})
 	return failure
+}
+
+// isDeployOnBrain reports whether a release comes from 'ltc deploy', Git or the dashboard.
+func isDeployOnBrain(rec record) bool { return rec.Trigger.BringsSource() && !rec.Trigger.IsLocal() }
+
+// reportOtherPages warns of errors in the pages that are new, or didn't work before a release. They don't fail it, because there is no
+// better version to go back to, and the app may need to run before it can be set up.
+func (r *Runner) reportOtherPages(l *runningRelease, rec record) {
+	var skipped []probe.Page
+	l.edit(func(*record) { skipped = l.skippedPages })
+
+	others := slices.Clone(skipped)
+	if isDeployOnBrain(rec) { // like Docker's, 'compose up' doesn't wait for new apps to listen
+		others = slices.DeleteFunc(r.prober().Pages(l.ctx, rec.Members), func(p probe.Page) bool { return slices.Contains(rec.Pages, p) })
+	}
+
+	for _, result := range r.prober().Glance(l.ctx, others) {
+		switch {
+		case result.Code >= http.StatusInternalServerError:
+			l.printf("warning: %s. It may lack a variable, a database or a migration: 'ltc logs %s' shows its output",
+				result.Answer(result.Code), result.App)
+		case result.Verdict == probe.Works && slices.Contains(skipped, result.Page):
+			l.printf("Checked: %s.", result.Answer(result.Code))
+		case slices.Contains(skipped, result.Page):
+			l.printf("Not checked: %s, because it was asleep or didn't work before the release.", result.Page)
+		}
+	}
+}
+
+// reportCrashes warns of apps that a release has changed, and that have crashed since they first came up. A worker counts as up before it
+// finds that it can't reach its queue.
+func (r *Runner) reportCrashes(l *runningRelease, rec record) {
+	if !isDeployOnBrain(rec) {
+		return
+	}
+
+	for _, name := range rec.Apps {
+		s, _ := r.cfg.Apps.Status(name) // a removed app has no instances
+		if slices.ContainsFunc(s.Instances, func(in app.Instance) bool { return in.IsCurrent(s.App) && in.Crashes > 0 }) {
+			l.printf("warning: %s has crashed since it started: 'ltc logs %[1]s' shows why", name)
+		}
+	}
 }
 
 func brokenError(result probe.Result) error {

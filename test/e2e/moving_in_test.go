@@ -53,6 +53,14 @@ func TestDocsFromHeroku(t *testing.T) {
 	expectText(t, h.ltc("exec", "worker.shop", "--", "sh", "-c", "echo ${DATABASE_URL#*@}"), "new.shop.")
 }
 
+// toolScript is for a buildpack. It puts the program site on the PATH, and adds a script that talks at each start, as Java's buildpacks do.
+const toolScript = `cd "$CNB_LAYERS_DIR"; mkdir -p tool/bin tool/exec.d
+printf '[types]\nlaunch = true\n' >tool.toml
+printf '#!/bin/sh\nexec /bin/busybox "$@"\n' >tool/bin/site
+printf '#!/bin/sh\necho chatter\n' >tool/exec.d/talk
+/bin/busybox chmod +x tool/bin/site tool/exec.d/talk
+`
+
 // TestDirectoriesWithoutAComposeFile deploys small equivalents of what people bring.
 func TestDirectoriesWithoutAComposeFile(t *testing.T) {
 	tier.Long(t, "deploys")
@@ -64,7 +72,7 @@ func TestDirectoriesWithoutAComposeFile(t *testing.T) {
 	runImage := imageFile{name: "cnb/run.toml", text: "[[images]]\nimage = \"cluster/run:1\"\n", mode: 0o644}
 	h.bring("run:1", boxImage(t))
 	h.bring("packs:1", withFiles(t, boxImage(t), []string{"CNB_USER_ID=1000", "CNB_GROUP_ID=1000"},
-		append(builderFiles(t, buildScript), runImage)...))
+		append(builderFiles(t, buildScript+toolScript), runImage)...))
 	h.script(h.dir, "printf hush | ltc secret set token --project secret; ltc env set --project chosen PORT=5000")
 
 	const (
@@ -77,7 +85,7 @@ func TestDirectoriesWithoutAComposeFile(t *testing.T) {
 		files        map[string]string
 		output, page string // page is empty if nothing is served
 	}{
-		"static": {map[string]string{".env": "secret", ".well-known/a": "a"}, "static site", "static"},
+		"static": {map[string]string{".env": "secret", ".well-known/a": "a"}, `"dangling" isn't served`, "static"},
 		"unsaid": {map[string]string{"Dockerfile": base + "CMD " + httpd + "4000"}, "listens on port 4000", "unsaid"},
 		"chosen": {map[string]string{"Dockerfile": base + "CMD " + httpd + "$PORT"}, "is deployed", "chosen"},
 		"bot":    {map[string]string{"Dockerfile": base + "CMD /bin/busybox sleep 9999"}, "runs as a worker", ""},
@@ -87,6 +95,15 @@ func TestDirectoriesWithoutAComposeFile(t *testing.T) {
 			"RUN --mount=type=secret,id=token /bin/busybox cp /run/secrets/token /www/index.html\nCMD " + httpd + "8080"}, "is deployed", "hush"},
 		"packed": {map[string]string{"app.sh": "", "project.toml": descriptor, "Procfile": "web: " + packed + "\nrelease: /bin/busybox true"},
 			"built with buildpacks", "packed"},
+		"classic": {map[string]string{"app.sh": "", "go.mod": "", "project.toml": descriptor,
+			"Procfile": "web: bin/site httpd -f -h /workspace -p $PORT"}, "runs site instead of bin/site", "classic"},
+		"offpath": {map[string]string{"Dockerfile": base + "USER 0\nRUN /bin/busybox ln -s /bin/busybox /www/httpd\n" +
+			"ENV PATH=/none\nCMD /www/httpd", "Procfile": "web: httpd -f -h /www -p 8080"},
+			"runs /www/httpd instead of httpd", "offpath"},
+		"manifest": {map[string]string{"Dockerfile": base + "CMD " + httpd + "$PORT", "Procfile": "web: missing",
+			"heroku.yml": "build: {docker: {web: Dockerfile}}\nrelease: {command: [/bin/busybox true]}"}, "heroku.yml (release, web)", "manifest"},
+		"erring": {map[string]string{"Dockerfile": base + "CMD /bin/busybox nc -ll -p 8080 -e /bin/sh /www/answer",
+			"answer": `read -r line; printf 'HTTP/1.0 500 Oops\r\n\r\n'; /bin/busybox sleep 1`}, "with the status 500. It may lack", ""},
 		"declared": {map[string]string{"Dockerfile": base + "USER 0\nARG DATABASE_URL_NAME\n" +
 			"RUN /bin/busybox printf $DATABASE_URL_NAME >/www/index.html\nCMD " + httpd + "8080",
 			"compose.yaml": "services:\n  db: {provider: {type: postgres, options: {version: 18}}}\n" +
@@ -98,7 +115,9 @@ func TestDirectoriesWithoutAComposeFile(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c.files["index.html"] = name
-			cmd := h.command(filepath.Join(filepath.Dir(h.binary), "ltc"), "deploy", h.folder(name, c.files))
+			dir := h.folder(name, c.files)
+			h.run("ln", "-s", "gone", filepath.Join(dir, "dangling"))
+			cmd := h.command(filepath.Join(filepath.Dir(h.binary), "ltc"), "deploy", dir)
 			out, err := cmd.CombinedOutput()
 			if (err != nil) != (name == "silent") || !strings.Contains(string(out), c.output) {
 				t.Fatalf("got %v, want %q in:\n%s", err, c.output, out)
@@ -108,7 +127,12 @@ func TestDirectoriesWithoutAComposeFile(t *testing.T) {
 			}
 
 			if name == "fixed" || name == "packed" { // the found port lasts, and commands get the buildpacks' variables
-				h.script(filepath.Join(h.dir, name), "ltc env set A=1; ltc deploy; ltc run --as web --rm -- /bin/busybox true")
+				h.script(dir, "ltc env set A=1; ltc deploy; ltc run --as web --rm -- /bin/busybox true")
+			}
+			if name == "classic" {
+				h.script(dir, `test "$(ltc exec web -w /bin -- site pwd)" = /bin
+					ltc exec web -- launcher -- site true; ltc run web --rm -- site true
+					ltc exec web -- missing 2>&1 | grep 'no program "missing"'`)
 			}
 			if _, page, err := h.get(name+"."+domain, "/"); page != c.page {
 				t.Errorf("got %q and %v, want %q after:\n%s", page, err, c.page, out)

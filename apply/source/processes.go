@@ -1,0 +1,143 @@
+package source
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"lattice/app/buildpacks"
+	"lattice/apply/localpath"
+	"lattice/internal/procfile"
+)
+
+// Processes are what a directory says about its processes.
+type Processes struct {
+	File     string            // that lists them, as messages name it
+	Commands map[string]string // lines for a shell, by process type; "" runs the image's own command. Empty if there is no such file
+	Warnings []string          // about what is ignored
+	Notes    []string          // about commands that aren't run as written
+}
+
+// ReadProcesses reads the first of heroku.yml, Procfile and railway.json that has processes.
+func ReadProcesses(from Buildable) (Processes, error) {
+	parsers := []struct {
+		file  string
+		parse func(string) Processes
+	}{{herokuFileName, parseHerokuFile}, {ProcfileName, parseProcfile}, {"railway.json", parseRailwayFile}}
+
+	var found Processes
+	for _, p := range parsers {
+		name := filepath.Join(from.Dir, p.file)
+		if len(found.Commands) > 0 || !localpath.IsFile(name) || (p.file == herokuFileName && from.Recipe != FromDockerfile) {
+			continue
+		}
+
+		file, err := ReadFile(nil, name)
+		if err != nil {
+			return Processes{}, err
+		}
+		earlier := found.Warnings
+		found = p.parse(string(file.Content))
+		found.Warnings = append(earlier, found.Warnings...)
+	}
+
+	if found.File == herokuFileName && len(found.Commands) > 0 && localpath.IsFile(filepath.Join(from.Dir, ProcfileName)) {
+		found.Warnings = append(found.Warnings, "the Procfile is ignored, as on Heroku, because heroku.yml has build.docker")
+	}
+
+	isGo := slices.Contains(LanguagesIn(from.Dir), buildpacks.LanguageGo)
+	found.relocate(func(program string) string {
+		if strings.Contains(program, "/") && !localpath.IsMissing(filepath.Join(from.Dir, strings.TrimPrefix(program, herokuAppDir))) {
+			return program
+		}
+		return programInImage(program, from, isGo)
+	})
+	return found, nil
+}
+
+func parseProcfile(text string) Processes {
+	commands, ignored := procfile.Parse(text)
+	p := Processes{File: "the " + ProcfileName, Commands: commands}
+	for _, line := range ignored {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("line %d of the Procfile is ignored, because it isn't of the form NAME: COMMAND", line))
+	}
+	return p
+}
+
+// parseRailwayFile returns no commands unless the file has one to start the app.
+func parseRailwayFile(text string) Processes {
+	var file struct {
+		Deploy struct {
+			StartCommand     string
+			PreDeployCommand any // a command line, or a list of them
+		}
+	}
+	if json.Unmarshal([]byte(text), &file) != nil || strings.TrimSpace(file.Deploy.StartCommand) == "" {
+		return Processes{}
+	}
+
+	commands := map[string]string{WebProcess: file.Deploy.StartCommand}
+	if release := strings.Join(textsOf(file.Deploy.PreDeployCommand), " && "); release != "" {
+		commands[releaseProcess] = release
+	}
+	return Processes{File: "railway.json", Commands: commands}
+}
+
+// textsOf returns the strings in a decoded string or list that aren't blank.
+func textsOf(value any) (texts []string) {
+	items, isList := value.([]any)
+	if !isList {
+		items = []any{value}
+	}
+	for _, item := range items {
+		if text, _ := item.(string); strings.TrimSpace(text) != "" {
+			texts = append(texts, text)
+		}
+	}
+	return texts
+}
+
+// herokuAppDir is where Heroku's classic buildpacks put an app.
+const herokuAppDir = "/app/"
+
+// programInImage returns how the image finds a program that a process names, and that isn't in the source. Heroku's classic buildpacks
+// compile into bin/, which is in their PATH. A Dockerfile may put the program anywhere, and today's buildpacks only have it in their PATH.
+func programInImage(program string, from Buildable, isGo bool) string {
+	dir, name := path.Split(path.Clean(strings.TrimPrefix(program, herokuAppDir)))
+	own := from.Dockerfile.Program
+	isOwnProgram := strings.Contains(own, "/") && path.Base(own) == name && plainCommand.MatchString(own) && !strings.Contains(own, " ")
+	switch {
+	case isOwnProgram && (dir == "bin/" || program == name):
+		return own
+	case from.Recipe == FromBuildpacks && isGo && dir == "bin/":
+		return name
+	}
+	return program
+}
+
+// commandStart matches a quoted text, or else the start of a command up to its program, which is the second group.
+var commandStart = regexp.MustCompile(`'[^']*'|"(?:\\.|[^"\\])*"|\\.|((?:^|[;&|])\s*(?:\w+=[^\s'"]*\s+)*(?:exec\s+)?)([\w./-]+=?)`)
+
+// relocate replaces the programs in the commands by the results of find.
+func (p *Processes) relocate(find func(program string) string) {
+	for _, process := range slices.Sorted(maps.Keys(p.Commands)) {
+		line := p.Commands[process]
+		for _, at := range slices.Backward(commandStart.FindAllStringSubmatchIndex(line, -1)) {
+			if at[4] < 0 {
+				continue
+			}
+
+			written := line[at[4]:at[5]]
+			if found := find(written); found != written {
+				line = line[:at[4]] + found + line[at[5]:]
+				p.Notes = append(p.Notes, fmt.Sprintf("%s runs %s instead of %s, because that is how the image has it", process, found, written))
+			}
+		}
+		p.Commands[process] = line
+	}
+}

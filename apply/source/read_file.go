@@ -1,0 +1,38 @@
+package source
+
+import (
+	"fmt"
+	"io"
+
+	"lattice/app/human"
+	"lattice/apply"
+	"lattice/apply/compose"
+	"lattice/apply/manifest"
+	"lattice/internal/safefs"
+)
+
+// ReadFile reads a file of at most manifest.MaxBytes.
+func ReadFile(reader *safefs.Reader, path string) (compose.File, error) {
+	content, err := readLimited(reader, path)
+	if err != nil {
+		return compose.File{}, apply.Fail(apply.BadFile, fmt.Errorf("read %s: %w", path, err))
+	}
+	return compose.File{Name: path, Content: content}, nil
+}
+
+func readLimited(reader *safefs.Reader, path string) ([]byte, error) {
+	f, err := reader.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+
+	content, err := io.ReadAll(io.LimitReader(f, manifest.MaxBytes+1))
+	if err != nil {
+		return nil, err
+	}
+	if len(content) > manifest.MaxBytes {
+		return nil, fmt.Errorf("is larger than %s", human.Size(manifest.MaxBytes))
+	}
+	return content, nil
+}
