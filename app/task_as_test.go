@@ -79,3 +79,20 @@ func TestCheckRunAs(t *testing.T) {
 		}
 	}
 }
+
+func TestWinsOverImage(t *testing.T) {
+	for _, c := range []struct {
+		typed, image string
+		want         bool
+	}{
+		{"web", "cluster/shop/web@sha256:1", true},
+		{"redis", "redis:8", false},
+		{"redis", "valkey/valkey", false},
+		{"redis.shop", "redis:8", true},
+	} {
+		a := app.App{Spec: app.Spec{Image: c.image}}
+		if got := a.WinsOverImage(c.typed); got != c.want {
+			t.Errorf("%s with the image %s: got %v", c.typed, c.image, got)
+		}
+	}
+}
