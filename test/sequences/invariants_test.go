@@ -239,17 +239,27 @@ const (
 func (r *run) visit(from *lab.Host, password string) int { return r.visitPath(from, password, "/") }
 
 func (r *run) visitPath(from *lab.Host, password, path string) int {
+	resp := r.request(from, password, fmt.Sprintf("%s-%s.lattice.localhost%s", r.source.service, r.source.project, path))
+	if resp == nil {
+		return 0
+	}
+	return resp.StatusCode
+}
+
+// request returns the first answer for a host and a path, without its body, or nil.
+func (r *run) request(from *lab.Host, password, target string) *http.Response {
 	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return from.Dial(ctx, network, r.machines[0].Addr+":80")
 	}
 	client := http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}}
-	resp, err := client.Get(fmt.Sprintf("http://ann:%s@%s-%s.lattice.localhost%s", password, r.source.service, r.source.project, path))
+	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	resp, err := client.Get(fmt.Sprintf("http://ann:%s@%s", password, target))
 	if err != nil {
-		return 0
+		return nil
 	}
 
 	resp.Body.Close()
-	return resp.StatusCode
+	return resp
 }
 
 // trespass is a visit that only the given protection turns away.

@@ -38,6 +38,7 @@ func operations() []operation {
 		{name: "late-crash", variants: ways, possible: (*run).canCrashLate, do: (*run).deployLateCrash},
 		{name: "env", possible: (*run).isCompose, do: (*run).setProjectVariable},
 		{name: "by-hand", variants: []string{"domain", "memory"}, do: (*run).setByHand},
+		{name: "redirect", do: (*run).addRedirect},
 		{name: "convert", variants: []string{"volume", "mount"}, possible: (*run).canConvert, do: (*run).convert},
 		{name: "database", variants: strings.Fields("bind import upgrade rollback"), possible: (*run).canUseDatabase, do: (*run).useDatabase},
 		{

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"github.com/google/go-containerregistry/pkg/name"
+	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 
 	"lattice/app"
@@ -32,7 +32,7 @@ const (
 
 // shopFile takes the project, the version, the migration's exit code, and the status of the front page.
 const shopFile = `name: %[1]s
-x-app: &app {image: cluster/%[1]s/app:1, environment: {V: "%[2]d"}, tmpfs: /var/lib/postgresql/data, init: true}
+x-app: &app {image: cluster/%[1]s/app:1, environment: {V: "%[2]d"}, init: true}
 services:
   migrate:
     <<: *app
@@ -51,6 +51,7 @@ configs:
 type shop struct {
 	*run
 	project, db string
+	server      string // the database's first image
 
 	rows     []string    // that the database must have
 	version  int         // that is deployed
@@ -59,6 +60,10 @@ type shop struct {
 	backedUp []string    // the rows in the newest backup; nil: there is none
 	hasFork  bool
 	offsite  string // the directory with the backups and their passphrase, once the cluster's state has a backup
+
+	form    form   // of the deployed version
+	notes   int    // the rows of the declared database; 0: it was never declared
+	primary string // the domain that www redirects to; empty: there is none
 }
 
 var shopSteps = map[string]func(*shop) error{
@@ -69,7 +74,7 @@ var shopSteps = map[string]func(*shop) error{
 	"bad-rehearsal": func(s *shop) error { return s.deployBroken("ltc deploy --rehearse", 0, 500) },
 	"rollback":      (*shop).rollBack,
 	"stop":          func(s *shop) error { return s.sh("ltc project stop %s; ltc project start %[1]s", s.project) },
-	"restart":       func(s *shop) error { return s.sh("ltc compose restart") },
+	"restart":       func(s *shop) error { return s.sh("ltc compose -p %s restart", s.project) },
 	"upgrade":       (*shop).upgrade,
 	"downgrade":     (*shop).upgradeAndGoBack,
 	"import":        (*shop).importDump,
@@ -78,12 +83,19 @@ var shopSteps = map[string]func(*shop) error{
 	"restore":       (*shop).restore,
 	"fork":          (*shop).forkOrRefresh,
 	"disaster":      (*shop).meetDisaster,
+
+	"procfile":  (*shop).changeProcfile,
+	"declare":   (*shop).declare,
+	"undeclare": func(s *shop) error { return s.undeclare("true") },
+	"down":      func(s *shop) error { return s.undeclare("ltc compose down --volumes --remove-orphans") },
+	"provider":  (*shop).importFromProvider,
+	"domains":   (*shop).addDomains,
 }
 
 // fixedShops has the steps for each number of machines.
 var fixedShops = map[int]string{
 	1: "rollback stop bad-migration restart fork backup upgrade password restore fork bad-page stop bad-rehearsal disaster import",
-	3: "disaster downgrade",
+	3: "disaster downgrade domains declare rollback procfile provider bad-migration undeclare down",
 }
 
 func TestPostgresSequences(t *testing.T) {
@@ -125,14 +137,26 @@ func newShop(c *cluster) *shop {
 	img, err := lab.DatabaseImage(append(servers, "postgres")[0])
 	must(c.t, err)
 	must(c.t, tarball.WriteToFile(filepath.Join(r.repo.Dir, "../postgres.tar"), name.MustParseReference("postgres"), img))
-	must(c.t, s.sh("ltc push ../postgres.tar cluster/%s/app:1; ltc service create %s postgres --image %s", s.project, s.db, s.pushServer()))
+
+	// The apps need its psql, but not its volume.
+	file, err := img.ConfigFile()
+	must(c.t, err)
+	config := file.Config
+	config.Volumes = nil
+	config.ExposedPorts = nil
+	img, err = mutate.Config(img, config)
+	must(c.t, err)
+	must(c.t, tarball.WriteToFile(filepath.Join(r.repo.Dir, "../app.tar"), name.MustParseReference("app"), img))
+
+	s.server = s.pushServer()
+	must(c.t, s.sh("ltc push ../app.tar cluster/%s/app:1; ltc service create %s postgres --image %s", s.project, s.db, s.server))
 	if len(c.machines) > 1 {
 		must(c.t, s.sh("ltc volume set %s --copies 1", s.db))
 	}
 
 	must(c.t, s.sh(`ltc service shell %s -- -qc 'CREATE TABLE orders (id int); CREATE TABLE migrations (version int)' </dev/null
 		ltc service bind web.%s db; ltc service bind migrate.%[2]s db`, s.db, s.project))
-	must(c.t, s.deploy("ltc deploy"))
+	must(c.t, s.deployAs(composeFile, "ltc deploy"))
 	return s
 }
 
@@ -158,7 +182,7 @@ func (s *shop) takeStep(step string) error {
 	if *traceFlag {
 		fmt.Printf("%s %s (%.1f s)\n", s.t.Name(), step, time.Since(began).Seconds())
 	}
-	return errors.Join(s.checkRows(s.project), s.checkMigrations())
+	return errors.Join(s.checkRows(s.project), s.checkMigrations(), s.checkServices())
 }
 
 // query returns the words that the web service of a project gets for a statement.
@@ -202,15 +226,10 @@ func (s *shop) checkMigrations() error {
 	return err
 }
 
-func (s *shop) writeFile(version, exitCode, status int) {
-	text := fmt.Sprintf(shopFile, s.project, version, exitCode, status)
-	must(s.t, os.WriteFile(filepath.Join(s.repo.Dir, "compose.yaml"), []byte(text), 0o644))
-}
-
 func (s *shop) deploy(command string) error {
 	s.version = s.nextNumber()
 	s.writeFile(s.version, 0, 200)
-	return s.sh("%s", command)
+	return s.sh("%s", s.adapt(command))
 }
 
 func (s *shop) deployBroken(command string, exitCode, status int) error {
@@ -218,7 +237,7 @@ func (s *shop) deployBroken(command string, exitCode, status int) error {
 	s.writeFile(s.attempt, exitCode, status)
 	defer s.writeFile(s.version, 0, 200)
 
-	err := s.sh("%s", command)
+	err := s.sh("%s", s.adapt(command))
 	switch {
 	case err == nil:
 		return violated(falseSuccess, "with the exit code %d and the status %d", exitCode, status)
@@ -231,13 +250,14 @@ func (s *shop) deployBroken(command string, exitCode, status int) error {
 }
 
 func (s *shop) rollBack() error {
-	good := s.version
-	if err := s.deploy("ltc deploy"); err != nil {
+	good, former := s.version, s.form
+	if err := s.deployAs(form(s.numbers)%forms, "ltc deploy"); err != nil {
 		return err
 	}
 
 	s.attempt = s.version
 	s.version = good
+	s.form = former
 	s.writeFile(good, 0, 200)
 	return s.sh("ltc rollback --project %s", s.project)
 }
