@@ -107,8 +107,8 @@ func (s *server) restoreDatabase(c *gin.Context, r api.DatabaseRestore) (w work[
 	if r.At.IsZero() {
 		return w, app.Invalid(`missing field "at": send a time such as 2027-01-05T14:01:00Z`)
 	}
-	if strings.Contains(r.As, ".") {
-		return w, app.Invalid("the new database is in the project of %s: give it a name without a dot", name)
+	if strings.Contains(r.As, ".") || len(r.As) > app.MaxNameBytes {
+		return w, app.Invalid("the new database is in the project of %s: give it a short name without a dot", name)
 	}
 
 	restored := name

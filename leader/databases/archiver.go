@@ -403,7 +403,7 @@ func (m *Manager) recoveryOf(s service) *app.Recovery {
 		return nil
 	}
 
-	r := &app.Recovery{Windows: app.TimeRanges{}, Bytes: rec.Bytes, MaxBytes: rec.MaxBytes}
+	r := &app.Recovery{Bytes: rec.Bytes, MaxBytes: rec.MaxBytes}
 	if problems := m.problemsOf(name, time.Now()); len(problems) > 0 {
 		r.Problem = problems[0].String()
 	}
@@ -414,9 +414,8 @@ func (m *Manager) recoveryOf(s service) *app.Recovery {
 		}
 	}
 
-	since := time.Now().Add(-app.RecoveryWindow).UTC().Truncate(time.Hour)
-	r.Windows = append(app.TimeRanges{}, r.Windows.Since(since)...)
-	r.Offsite = r.Offsite.Since(since)
+	r.Windows = append(app.TimeRanges{}, r.Windows.Since(time.Time{})...)
+	r.Offsite = r.Offsite.Since(time.Time{})
 	return r
 }
 

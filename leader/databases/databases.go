@@ -257,6 +257,9 @@ func (m *Manager) createApp(
 	wanted.Major = found.Major
 	wanted.Variant = found.Variant
 	rec = rec.withCurrent(pinned(wanted, a))
+	if rec.Change != nil && rec.Change.From == "" { // the restore that was to create it has ended
+		rec.Change = nil
+	}
 	if r.restored != nil {
 		rec.Change = newRewind("", a)
 		rec.Change.StoreID = m.cfg.StoreID

@@ -23,7 +23,13 @@ import (
 // versionFile has the app.DatabaseBackup that can read a tenure's files.
 const versionFile = "version.json"
 
-const sweepInterval = time.Hour
+const (
+	sweepInterval = time.Hour
+
+	// tenureRetention is how long the location keeps a tenure after its end. After a fire, it has the only copy of the last hours, and
+	// a new machine may take weeks.
+	tenureRetention = 30 * 24 * time.Hour
+)
 
 // beginCopies starts the uploads that follow a round, unless they are still running. A base backup doesn't hold up the WAL.
 func (m *Manager) beginCopies(ctx context.Context, r roundResult, running *sync.WaitGroup) {
@@ -125,7 +131,7 @@ func (a *archiver) noteOffsite(all map[string][]string) {
 	a.locked(func() { a.offsite = windows })
 }
 
-// sweepOffsite deletes the tenures that have left the window, also those of removed databases, until ctx is done.
+// sweepOffsite deletes the tenures that have ended long ago, also those of removed databases, until ctx is done.
 func (m *Manager) sweepOffsite(ctx context.Context) {
 	for more := true; more; more = backoff.Tick(ctx, sweepInterval) {
 		if !m.cfg.Offsite.KeepsWAL() {
@@ -152,7 +158,7 @@ func (m *Manager) sweep(ctx context.Context, name string) error {
 	rec, isOn := m.archives.Get(name)
 	for _, tenure := range slices.Sorted(maps.Keys(all)) {
 		files := database.ParseArchive(all[tenure])
-		isExpired := len(files.Expired(time.Now().Add(-app.RecoveryWindow), 0)) == len(files)
+		isExpired := len(files.Expired(time.Now().Add(-tenureRetention), 0)) == len(files)
 		if !isExpired || (isOn && tenure == rec.Tenure) {
 			continue
 		}

@@ -3,7 +3,7 @@
 ##@ Benchmarks
 
 .PHONY: bench
-bench: bench-start bench-images bench-network bench-logs bench-router bench-scheduler bench-scale bench-failover bench-compose bench-deploy bench-volumes bench-backups bench-sleep bench-forks ## run all benchmarks
+bench: bench-start bench-images bench-network bench-logs bench-router bench-scheduler bench-scale bench-failover bench-compose bench-deploy bench-volumes bench-backups bench-sleep bench-forks bench-rewind ## run all benchmarks
 
 # An older revision to compare with: make bench-router BASE=c70caecc
 BASE_DIR = $(CACHE)/base/$(BASE)
@@ -111,6 +111,13 @@ bench-forks: build ## time, disk and memory of forks of PostgreSQL, beside dump 
 	@tool/apt-install btrfs-progs postgresql busybox-static python3-flask python3-gunicorn python3-psycopg2 python3-pkg-resources
 	$(GO) build -o bin/bench-forks ./test/bench/forks
 	@bin/bench-forks $(if $(MB),-mb $(MB)) $(if $(FORKS),-forks $(FORKS)) $(if $(ROUNDS),-rounds $(ROUNDS))
+
+# A quick run: make bench-rewind ARGS='-mb 100 -seconds 5 -rounds 1 -restores 5'
+.PHONY: bench-rewind
+bench-rewind: build ## what point-in-time recovery costs PostgreSQL, how fast it restores beside pg_restore, and whether it's exact
+	@tool/apt-install btrfs-progs postgresql busybox-static zstd
+	$(GO) build -o bin/bench-rewind ./test/bench/rewind
+	@bin/bench-rewind $(ARGS)
 
 .PHONY: bench-router
 bench-router: $(if $(BASE),$(BASE_DIR)/bin/bench-router) ## the router beside nginx, HAProxy, Caddy and httputil.ReverseProxy

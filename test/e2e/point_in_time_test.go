@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lattice/app"
+	testlab "lattice/test/lab"
 	"lattice/test/s3test"
 	"lattice/test/tier"
 )
@@ -166,11 +167,17 @@ func TestPointInTimeHistories(t *testing.T) {
 	if dir := os.Getenv("LATTICE_TEST_DATABASES"); dir != "" {
 		next = filepath.Join(dir, "bin/postgres")
 	}
-	u.pushDatabase(next, u.engine.image+".99")
+	img, err := testlab.DebianDatabaseImage(next)
+	if err != nil {
+		t.Fatal(err)
+	}
+	u.pushImage(a.addr+":5000/"+u.engine.image+".99", img)
 	u.sh("ltc service upgrade db 18.99")
 	u.awaitWindow()
 	u.add("db", "upgraded")
 	u.expectAt(u.mark(), "one other later upgraded")
+	u.sh("ltc service restore db --at %s --yes", u.mark())
+	u.expectIn("db", "one other later upgraded")
 	u.expectAt(later, "one other later")
 
 	u.sh(`ltc fork settings postgres --scrub 'db=psql -U app -c "UPDATE words SET word = left(word, 1)"'`)

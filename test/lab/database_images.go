@@ -65,7 +65,17 @@ exec start-stop-daemon -S -c %[1]s -p /none -x $(command -v %[1]s-server) -- "$@
 
 // DatabaseImage returns a stand-in for the official image of a server, which is the path of this machine's postgres, mariadbd,
 // redis-server or valkey-server.
-func DatabaseImage(server string) (v1.Image, error) {
+func DatabaseImage(server string) (v1.Image, error) { return databaseImage(server, "") }
+
+// DebianDatabaseImage is DatabaseImage with Debian's shell and tools in place of BusyBox's, as the official images have them unless
+// they are built on Alpine.
+func DebianDatabaseImage(server string) (v1.Image, error) {
+	return databaseImage(server, "awk cat chown cp cut df du grep gzip head ls mkdir mv rm sed sh sleep sort stat sync tail tar touch tr "+
+		"truncate xargs")
+}
+
+// databaseImage takes the tools with these names from this machine's /usr/bin.
+func databaseImage(server, tools string) (v1.Image, error) {
 	banner, err := Output(exec.Command(server, "--version"))
 	if err != nil {
 		return nil, err
@@ -74,7 +84,11 @@ func DatabaseImage(server string) (v1.Image, error) {
 	bin, name := filepath.Split(server)
 
 	h := hostImage{programs: []string{server}, user: strings.TrimSuffix(name, "-server")}
-	h.config = v1.Config{Entrypoint: []string{entrypoint}, Cmd: []string{name}, Env: []string{"PATH=/bin:/usr/bin:" + bin}}
+	h.config = v1.Config{Entrypoint: []string{entrypoint}, Cmd: []string{name}, Env: []string{"PATH=/usr/bin:/bin:" + bin}}
+	for _, tool := range strings.Fields(tools) {
+		h.programs = append(h.programs, "/usr/bin/"+tool)
+	}
+
 	switch name {
 	case "postgres":
 		major, _, _ := strings.Cut(version, ".")

@@ -81,6 +81,8 @@ var shopSteps = map[string]func(*shop) error{
 	"password":      func(s *shop) error { return s.sh("ltc service password %s", s.db) },
 	"backup":        (*shop).backUp,
 	"restore":       (*shop).restore,
+	"rewind":        (*shop).rewind,
+	"rescue":        (*shop).rescue,
 	"fork":          (*shop).forkOrRefresh,
 	"disaster":      (*shop).meetDisaster,
 
@@ -94,8 +96,9 @@ var shopSteps = map[string]func(*shop) error{
 
 // fixedShops has the steps for each number of machines.
 var fixedShops = map[int]string{
-	1: "rollback stop bad-migration restart fork backup upgrade password restore fork bad-page stop bad-rehearsal disaster import",
-	3: "disaster downgrade domains declare rollback procfile provider bad-migration undeclare down",
+	1: "rollback stop bad-migration restart fork backup upgrade password rewind restore fork rescue bad-page stop bad-rehearsal " +
+		"disaster import",
+	3: "disaster rewind downgrade rescue domains declare rollback procfile provider bad-migration undeclare down",
 }
 
 func TestPostgresSequences(t *testing.T) {
@@ -262,12 +265,17 @@ func (s *shop) rollBack() error {
 	return s.sh("ltc rollback --project %s", s.project)
 }
 
-func (s *shop) upgrade() error {
-	for _, v := range s.volumesOfShop() { // or the disk would fill
+// removeKeptVolumes keeps the disk from filling.
+func (s *shop) removeKeptVolumes() {
+	for _, v := range s.volumesOfShop() {
 		if v.App == s.db && len(v.Apps) == 0 && !v.Removing && v.State != app.VolumeSpare {
 			must(s.t, s.api.RemoveVolume(s.ctx, v.ID))
 		}
 	}
+}
+
+func (s *shop) upgrade() error {
+	s.removeKeptVolumes()
 	return s.sh("ltc service upgrade %s %s", s.db, s.pushServer())
 }
 
@@ -312,6 +320,42 @@ func (s *shop) restore() error {
 	}
 	s.rows = s.backedUp
 	return s.sh("ltc volume restore %s latest --yes", s.db)
+}
+
+// markMoment returns a second at which the database has its current rows, and that it can be restored to.
+func (s *shop) markMoment() (string, error) {
+	err := s.await("the window reaches the present", func() bool {
+		service, _ := s.api.Service(s.ctx, s.db) // the time limit reports a failure
+		return service.Server != nil && service.Server.Recovery.Windows.Contains(time.Now().Add(time.Hour))
+	})
+
+	at := time.Now().Truncate(time.Second).Add(time.Second)
+	time.Sleep(time.Until(at) + time.Millisecond)
+	return at.Format(time.RFC3339), err
+}
+
+func (s *shop) rewind() error {
+	s.removeKeptVolumes()
+	at, err := s.markMoment()
+	if err != nil {
+		return err
+	}
+	return s.thenUndo("ltc service restore %s --at %s --yes", s.db, at)
+}
+
+// rescue deletes all rows, and copies them back from a second database.
+func (s *shop) rescue() error {
+	at, err := s.markMoment()
+	if err != nil {
+		return err
+	}
+	if _, err := s.query(s.project, "DELETE FROM orders"); err != nil {
+		return err
+	}
+
+	return s.sh(`ltc service restore %s --at %s --as r%d
+		ltc service shell r%[3]d.%[4]s -- -qc 'COPY orders TO STDOUT' </dev/null | ltc service shell %[1]s -- -c 'COPY orders FROM STDIN'
+		ltc service remove r%[3]d.%[4]s --delete-data --yes`, s.db, at, s.nextNumber(), s.project)
 }
 
 func (s *shop) forkOrRefresh() error {

@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154
+# shellcheck shell=sh disable=SC2012,SC2013,SC2015,SC2154
 # PostgreSQL's point-in-time recovery; see archive.go for the files. This follows common.sh and postgres.sh.
 #
 # A replication slot keeps the WAL in the server until archive_wal has copied it. The server never waits for that.
@@ -7,6 +7,7 @@ slot=lattice_archive
 segment_bytes=16777216
 mark='# for point-in-time recovery'
 work=$LATTICE_VOLUME/.lattice-recovery
+# shellcheck disable=SC2034
 subject='the restored data'
 
 nice=$(command -v nice || true)
@@ -89,7 +90,7 @@ copy_wal() {
 
 # need_room gives up the WAL that is waiting rather than fill the disk. That leaves a gap.
 need_room() {
-	[ "$free" -lt $reserve ] || return 0
+	[ "$free" -lt "$reserve" ] || return 0
 	drop_slot
 	die "Only $((free / 1024)) MiB are free, which the database needs for itself."
 }
@@ -105,10 +106,10 @@ open_archive() {
 	trap 'rm -f .$$.part .$$.*.part' EXIT
 }
 
-# limit_slot has the server drop the slot before that holds more than a quarter of the free space, as when no leader runs.
+# limit_slot has the server drop the slot before that holds 8 GiB or a quarter of the free space, as when no leader runs.
 limit_slot() {
 	mib=64
-	while [ $((mib * 2 * 1024 * 4)) -le "$free" ]; do
+	while [ $((mib * 2 * 1024 * 4)) -le "$free" ] && [ $mib -lt 8192 ]; do
 		mib=$((mib * 2))
 	done
 	set_limit "max_slot_wal_keep_size = ${mib}MB $mark"
@@ -139,7 +140,7 @@ copy_segment() {
 	name=$(segment_name "$1")
 	end=$((($1 + 1) * segment_bytes))
 	[ $end -le "$flushed" ] || end=$flushed
-	suffix=$(printf %X.wal $end)
+	suffix=$(printf %X.wal "$end")
 	for file in "$system-$name"-*-"$suffix".*; do
 		[ ! -e "$file" ] || return 0
 	done

@@ -17,8 +17,8 @@ sql() {
 
 # data_dir includes the archive for point-in-time recovery, if there is one.
 data_dir() {
-	pgdata=$(sql -c 'SHOW data_directory')
-	if [ -d "$pgdata/../.lattice-archive" ]; then echo "${pgdata%/*}"; else echo "$pgdata"; fi
+	own=$(sql -c 'SHOW data_directory')
+	if [ -d "$own/../.lattice-archive" ]; then echo "${own%/*}"; else echo "$own"; fi
 }
 
 shell() { exec psql "$@"; }
