@@ -142,7 +142,7 @@ func TestPointInTimeHistories(t *testing.T) {
 	u.awaitWindow()
 	u.add("db", "three")
 	three := u.mark()
-	u.sh("ltc service restore db --at %s --yes", one)
+	u.sh("sleep 2; ltc service restore db --at %s --yes", one) // the seconds around a restore are a gap
 	u.awaitWindow()
 	u.add("db", "other")
 	other := u.mark()
