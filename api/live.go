@@ -45,6 +45,8 @@ type LiveApp struct {
 	app.App
 	Env  []string `json:"env,omitempty"` // replaces the field of App
 	URLs []string `json:"urls"`          // where the app can be reached
+
+	Maintenance app.Maintenance `json:"maintenance,omitempty"` // set while a managed database accepts no clients
 }
 
 // A LiveInstance is an instance without resource usage. Times are in Unix

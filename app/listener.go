@@ -104,8 +104,12 @@ func FindClosedPorts(ports []int, listeners []Listener) []ClosedPort {
 
 // ClosedPorts returns the TCP ports on which an instance with these listeners should listen but doesn't. The expected
 // ports are the app's declared ports and the targets of routes. The result is empty for an app that has no such ports
-// and no listeners. primary is the instance's primary port.
+// and no listeners, and for a database that is in maintenance. primary is the instance's primary port.
 func (a App) ClosedPorts(primary int, listeners []Listener) []ClosedPort {
+	if a.Maintenance() != "" {
+		return nil
+	}
+
 	ports := slices.Clone(a.Ports)
 	for _, r := range a.PortRoutes {
 		if r.Protocol == UDP { // the port may be declared for that

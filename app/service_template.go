@@ -83,6 +83,38 @@ func (s Spec) IsUpgrading() bool {
 	return slices.ContainsFunc(s.Volumes, func(v Volume) bool { return v.Path == UpgradeDir })
 }
 
+// IsRestoring reports whether a is a managed database that runs no server, because its volume is being filled for a point in time.
+// Such a container has nothing to check, and nothing to shut down. Its command can't tell, because viewers don't get that.
+func (a App) IsRestoring() bool {
+	hasReadiness := a.Readiness != nil && a.Readiness.Type != CheckNone
+	return a.IsDatabase() && a.Check.Type == CheckNone && !hasReadiness && a.StopSignal == "SIGKILL"
+}
+
+// Maintenance returns the reason why a managed database accepts no clients for now. It's empty for all other apps.
+func (a App) Maintenance() Maintenance {
+	switch {
+	case a.IsRestoring():
+		return Restoring
+	case a.IsDatabase() && a.IsUpgrading():
+		return Upgrading
+	}
+	return ""
+}
+
+// Maintenance is the work for which a managed database is closed to its clients.
+type Maintenance string
+
+// The kinds of maintenance, which are also values of Database.State.
+const (
+	Restoring Maintenance = "restoring" // to a point in time
+	Upgrading Maintenance = "upgrading" // to another major version
+)
+
+// Passive returns "being restored" or "being upgraded", for sentences about the database. It's empty if m is.
+func (m Maintenance) Passive() string {
+	return map[Maintenance]string{Restoring: "being restored", Upgrading: "being upgraded"}[m]
+}
+
 // ServiceNameTaken returns the ErrInvalid for an app that would replace a managed database.
 func ServiceNameTaken(name string) error {
 	return Invalid("%s is a database that Lattice manages, so an app can't replace it: give the app another name", name)

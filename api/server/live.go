@@ -345,7 +345,7 @@ func newLiveApp(st app.Status) liveApp {
 	st.App.Env = nil
 	st.App.Declared = nil
 	a := liveApp{
-		api.LiveApp{App: redact.ForViewer(st.App), Env: names, URLs: nonNil(st.URLs)},
+		api.LiveApp{App: redact.ForViewer(st.App), Env: names, URLs: nonNil(st.URLs), Maintenance: st.App.Maintenance()},
 		make(map[string]api.LiveInstance, len(st.Instances)),
 	}
 	for _, in := range st.Instances {

@@ -123,6 +123,10 @@ func instancesField(s app.Status, running string) cmdutil.Field {
 		return cmdutil.Styled(fmt.Sprintf("%d/%d crashing", up, want), cmdutil.Red)
 	}
 
+	if m := s.App.Maintenance(); m != "" && up > 0 {
+		return cmdutil.Styled(string(m), cmdutil.Yellow)
+	}
+
 	ready := s
 	ready.Instances = slices.DeleteFunc(slices.Clone(s.Instances), app.Instance.AwaitsReadiness)
 	if n := up - ready.RunningCount(); n > 0 {

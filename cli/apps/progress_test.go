@@ -98,4 +98,11 @@ func TestRunningCountsEachIndexOnce(t *testing.T) {
 			t.Errorf("%+v: got %s, want %s", tt.instances, got, tt.want)
 		}
 	}
+
+	db := app.App{Spec: app.Spec{Check: app.Check{Type: app.CheckNone}}, Scale: app.Scale{Instances: 1}}
+	db.StopSignal = "SIGKILL"
+	db.ServiceTemplate = "postgres"
+	if got := instancesLine(app.Status{App: db, Instances: []app.Instance{in(0)}}).Text; got != "restoring" {
+		t.Errorf("a database without a server is %q", got)
+	}
 }

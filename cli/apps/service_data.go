@@ -73,8 +73,9 @@ func findDatabase(cmd *cobra.Command, name string) (db databaseTarget, err error
 	switch {
 	case err != nil:
 		return db, err
-	case status.App.IsUpgrading():
-		return db, cmdutil.Fail(cmdutil.ExitCommand, fmt.Errorf("%s is being upgraded: try again when that's done", name))
+	case status.App.Maintenance() != "":
+		busy := fmt.Errorf("%s is %s: try again when that's done", name, status.App.Maintenance().Passive())
+		return db, cmdutil.Fail(cmdutil.ExitCommand, busy)
 	case !isUp:
 		return db, cmdutil.Fail(cmdutil.ExitCommand, fmt.Errorf("%s isn't running: 'ltc explain %s' says why", name, db.name))
 	}

@@ -140,7 +140,7 @@ func volumeNote(v app.VolumeStatus) cmdutil.Field {
 		return cmdutil.Styled(fmt.Sprintf("was %s until replaced at %s", v.Replaced.Volume, cmdutil.LocalTime(v.Replaced.At)), cmdutil.Plain)
 	}
 	if v.Role == app.VolumeRoleFilling {
-		return cmdutil.Styled("being filled by an upgrade", cmdutil.Plain)
+		return cmdutil.Styled("being filled by an upgrade or a restore", cmdutil.Plain)
 	}
 	if v.Role == app.VolumeRoleKept && v.State != app.VolumeSpare {
 		return cmdutil.Styled("kept from another version of its database", cmdutil.Plain)

@@ -45,6 +45,9 @@ func (ac appContext) diagnose() (well bool, verdict string, next []Suggestion) {
 	case severity(in, ac.Now) >= 2:
 		verdict, next = ac.diagnoseInstance()
 		return false, verdict, next
+	case a.Maintenance() != "":
+		return true, fmt.Sprintf("%s is %s, and accepts no clients until that's done", a.Name, a.Maintenance().Passive()),
+			[]Suggestion{ac.suggestOperations()}
 	case in.Cause == app.CausePeer:
 		return false, fmt.Sprintf("the replacement of instance %d %s", in.Index, in.Reason),
 			[]Suggestion{{ac.command("explain %s", a.Name), "explains the least healthy instance"}}

@@ -178,10 +178,16 @@ func awaitsCompletion(a, other app.App) bool {
 func (f Input) outageOf(st app.Status) (string, Suggestion) {
 	name := st.App.Name
 	switch {
+	case st.App.Maintenance() != "" && !st.App.Stopped:
+		return st.App.Maintenance().Passive(), f.suggestOperations()
 	case slices.ContainsFunc(st.Instances, func(in app.Instance) bool { return in.Succeeded() || (in.Ready() && !in.Paused) }):
 		return "", Suggestion{}
 	case st.App.Stopped:
 		return "stopped", Suggestion{f.command("start %s", name), "starts " + name + " again"}
 	}
 	return "unavailable", Suggestion{f.command("explain %s", name), "explains the state of " + name}
+}
+
+func (f Input) suggestOperations() Suggestion {
+	return Suggestion{f.command("operations"), "shows the progress"}
 }

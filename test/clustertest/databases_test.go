@@ -33,6 +33,8 @@ type databaseCluster struct {
 	server                    atomic.Pointer[clustertest.Process] // the last one that has started
 	unready, badLoad, crashes atomic.Bool
 	badSchema, badArchive     atomic.Bool
+
+	replayDelay atomic.Int64 // a time.Duration
 }
 
 func addDatabasePrograms(t *testing.T, cluster *clustertest.Cluster) *databaseCluster {

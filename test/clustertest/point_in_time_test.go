@@ -152,7 +152,7 @@ func (c *databaseCluster) replay(p *clustertest.Process, rowsFile, dir, until st
 	files := database.ParseArchive(readNames(p))
 	wal, err := os.ReadFile(filepath.Join(dir, files[len(files)-1].Name))
 	_ = os.WriteFile(rowsFile, []byte("half replayed"), 0o600)
-	if err != nil || !p.Sleep(time.Second) || c.badLoad.Load() {
+	if err != nil || !p.Sleep(time.Second+time.Duration(c.replayDelay.Load())) || c.badLoad.Load() {
 		return io.ErrUnexpectedEOF
 	}
 
