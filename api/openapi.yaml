@@ -11808,6 +11808,9 @@ components:
           description: where the app can be reached.
           type: [array, "null"]
           items: {type: string}
+        maintenance:
+          description: set while a managed database accepts no clients.
+          $ref: '#/components/schemas/Maintenance'
     LiveInstance:
       description: A LiveInstance is an instance without resource usage. Times are in Unix milliseconds.
       type: object
@@ -12186,6 +12189,14 @@ components:
           description: volumes and directories with neither a copy nor a recent backup elsewhere.
           type: array
           items: {type: string}
+    Maintenance:
+      description: |-
+        Maintenance is the work for which a managed database is closed to its clients.
+
+        - `restoring`: to a point in time.
+        - `upgrading`: to another major version.
+      type: string
+      enum: [restoring, upgrading]
     Membership:
       description: A Membership holds everything that a cell needs to communicate with other members, including secrets.
       type: object
@@ -13269,6 +13280,7 @@ components:
         - `unavailable`: the data is missing, or its machine doesn't respond.
         - `none`: there is only the data itself.
         - `snapshots`: there are only snapshots, which are on the same disk.
+        - `recovery`: a database has point-in-time recovery, but no backup.
         - `old-backup`: the last backup is more than 36 hours old.
         - `local-backup`: a recent backup is on the same machine.
         - `copy`: another machine has a copy, but there is no recent backup.
@@ -13277,7 +13289,7 @@ components:
         - `external`: the data is on a file server, which Lattice doesn't look after.
         - `no-data`: the project stores nothing.
       type: string
-      enum: [unavailable, none, snapshots, old-backup, local-backup, copy, backup, full, external, no-data]
+      enum: [unavailable, none, snapshots, recovery, old-backup, local-backup, copy, backup, full, external, no-data]
     Protocol:
       description: |-
         Protocol is the protocol between the router and instances.

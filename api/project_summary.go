@@ -41,6 +41,7 @@ const (
 	ProtectionUnavailable ProtectionLevel = "unavailable"  // the data is missing, or its machine doesn't respond
 	ProtectionNone        ProtectionLevel = "none"         // there is only the data itself
 	ProtectionSnapshots   ProtectionLevel = "snapshots"    // there are only snapshots, which are on the same disk
+	ProtectionRecovery    ProtectionLevel = "recovery"     // a database has point-in-time recovery, but no backup
 	ProtectionOldBackup   ProtectionLevel = "old-backup"   // the last backup is more than 36 hours old
 	ProtectionLocalBackup ProtectionLevel = "local-backup" // a recent backup is on the same machine
 	ProtectionCopy        ProtectionLevel = "copy"         // another machine has a copy, but there is no recent backup

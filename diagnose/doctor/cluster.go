@@ -26,6 +26,8 @@ type ClusterInput struct {
 	Brains  []app.Brain
 	Volumes []app.VolumeStatus
 
+	Databases map[string]app.Database // the managed ones, by their unique names
+
 	Projects       []app.Project
 	VolumeSettings app.VolumeSettings // of the cluster; only needed if an app has app.Status.PinningMounts
 
@@ -43,7 +45,7 @@ func Cluster(in ClusterInput) []app.Finding {
 	fs = append(fs, in.checkTunnels()...)
 	fs = append(fs, in.checkApps()...)
 	fs = append(fs, in.checkMounts()...)
-	fs = slices.Concat(fs, in.checkSwap(), in.checkVolumePrograms(), in.checkVolumes(), in.checkProblems())
+	fs = slices.Concat(fs, in.checkSwap(), in.checkVolumePrograms(), in.checkVolumes(), in.checkRecovery(), in.checkProblems())
 	fs = append(fs, in.checkStrays(), in.checkLostEvents())
 	return fs
 }

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"maps"
 	"slices"
 
 	"lattice/app"
@@ -50,5 +51,7 @@ func (in ClusterInput) withoutForks() ClusterInput {
 	in.Apps = Without(in.Apps, forks.HasApp)
 	in.Volumes = Without(in.Volumes, forks.HasVolume)
 	in.Problems = Without(in.Problems, forks.HasProblem)
+	in.Databases = maps.Clone(in.Databases)
+	maps.DeleteFunc(in.Databases, func(name string, _ app.Database) bool { return forks.Has(name) })
 	return in
 }

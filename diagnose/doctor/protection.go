@@ -10,12 +10,12 @@ import (
 
 // protectionOrder ranks the levels of protection, from the worst to the best.
 var protectionOrder = []api.ProtectionLevel{
-	api.ProtectionUnavailable, api.ProtectionNone, api.ProtectionSnapshots, api.ProtectionOldBackup, api.ProtectionLocalBackup,
-	api.ProtectionCopy, api.ProtectionBackup, api.ProtectionFull, api.ProtectionExternal,
+	api.ProtectionUnavailable, api.ProtectionNone, api.ProtectionSnapshots, api.ProtectionRecovery, api.ProtectionOldBackup,
+	api.ProtectionLocalBackup, api.ProtectionCopy, api.ProtectionBackup, api.ProtectionFull, api.ProtectionExternal,
 }
 
 // Protections returns the least protected data of each project that stores any, by the project's name. Data below
-// api.ProtectionCopy is what Losses reports. It uses Now, Cells, Apps, Volumes and the fields about backups.
+// api.ProtectionCopy is what Losses reports. It uses Now, Cells, Apps, Volumes, Databases and the fields about backups.
 func Protections(in ClusterInput) map[string]api.Protection {
 	worst := map[string]api.Protection{}
 	add := func(owner string, p api.Protection) {
@@ -68,6 +68,8 @@ func (in ClusterInput) volumeProtection(v app.VolumeStatus) api.ProtectionLevel 
 		return api.ProtectionFull
 	case hasCopy:
 		return api.ProtectionCopy
+	case backup == api.ProtectionNone && in.canRewind(v):
+		return api.ProtectionRecovery
 	case backup == api.ProtectionNone && v.Image != nil && len(v.Image.Snapshots) > 0:
 		return api.ProtectionSnapshots
 	}

@@ -32,6 +32,12 @@ func TestProtections(t *testing.T) {
 		return func(in *doctor.ClusterInput) { in.Apps[1].App.Volumes = []app.Volume{v} }
 	}
 
+	recovery := func(volume string, windows int) change {
+		db := app.Database{Recovery: &app.Recovery{Windows: make(app.TimeRanges, windows)}}
+		db.Volume = volume
+		return func(in *doctor.ClusterInput) { in.Databases = map[string]app.Database{"db": db} }
+	}
+
 	const volume = "db/data/0"
 	nfs := mount(app.Volume{Source: "nfs://nas/a"})
 	directory := mount(app.Volume{Source: "/srv", Path: "/srv"})
@@ -47,6 +53,9 @@ func TestProtections(t *testing.T) {
 		"a copy, an old backup": {[]change{backup(48 * time.Hour)}, api.ProtectionCopy, volume, false, false},
 		"a dead copy":           {[]change{deadCopy}, api.ProtectionNone, volume, false, true},
 		"snapshots":             {[]change{noCopy, snapshot}, api.ProtectionSnapshots, volume, false, true},
+		"recovery":              {[]change{noCopy, snapshot, recovery("data", 1)}, api.ProtectionRecovery, volume, false, true},
+		"no base backup yet":    {[]change{noCopy, recovery("data", 0)}, api.ProtectionNone, volume, false, true},
+		"another's recovery":    {[]change{noCopy, recovery("data-2", 1)}, api.ProtectionNone, volume, false, true},
 		"a backup":              {[]change{noCopy, snapshot, backup(time.Hour)}, api.ProtectionBackup, volume, false, false},
 		"an old backup":         {[]change{noCopy, backup(48 * time.Hour)}, api.ProtectionOldBackup, volume, false, true},
 		"a local backup":        {[]change{noCopy, backup(time.Hour), onSameMachine}, api.ProtectionLocalBackup, volume, false, true},

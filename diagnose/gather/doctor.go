@@ -55,13 +55,24 @@ func Findings(ctx context.Context, b *client.Client, info api.Info, program, ver
 	return slices.Concat(fs, doctor.Cluster(f), doctor.Losses(f)), err
 }
 
-// readProtection adds information on the copies and backups of the cluster's data to in.
+// readProtection adds information on the copies, backups and archives of the cluster's data to in.
 func readProtection(ctx context.Context, c *client.Client, in *doctor.ClusterInput) (err error) {
 	if in.Volumes, err = c.Volumes(ctx); err != nil {
 		return err
 	}
 	if in.Projects, err = c.Projects(ctx); err != nil {
 		return err
+	}
+
+	services, err := c.Services(ctx)
+	if err != nil {
+		return err
+	}
+	in.Databases = map[string]app.Database{}
+	for _, s := range services {
+		if s.Server != nil {
+			in.Databases[s.Name] = *s.Server
+		}
 	}
 
 	if slices.ContainsFunc(in.Apps, func(st app.Status) bool { return len(st.PinningMounts()) > 0 }) {

@@ -21,6 +21,7 @@ func (l *leader) projectSummaries() (all []api.ProjectSummary) {
 		Cells:            l.sched.Cells(),
 		Apps:             facts.Apps,
 		Volumes:          volumes.List(),
+		Databases:        l.databasesAmong(facts.Apps),
 		BackupsOn:        l.backups.OnBrain(),
 		DirectoryBackups: volumes.LastBackups(),
 	})
@@ -55,6 +56,20 @@ func (l *leader) projectSummaries() (all []api.ProjectSummary) {
 			summary.Parent = fork.Parent
 		}
 		all = append(all, summary)
+	}
+	return all
+}
+
+// databasesAmong returns the managed databases that some apps provide, by name.
+func (l *leader) databasesAmong(apps []app.Status) map[string]app.Database {
+	all := map[string]app.Database{}
+	for _, st := range apps {
+		if !st.App.IsDatabase() {
+			continue
+		}
+		if db := l.databases.Server(st.App.Name); db != nil {
+			all[st.App.Name] = *db
+		}
 	}
 	return all
 }
