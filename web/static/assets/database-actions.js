@@ -1,9 +1,11 @@
-// The dialogs that create, bind, upgrade and remove databases.
+// The dialogs that create, bind, upgrade, restore and remove databases.
 import { html } from './lib.js';
 import { app, call, get, lines } from './api.js';
 import { projectOf, shortName, sortedApps, store } from './store.js';
 import { Checkbox, Choice, Field, ask, toast } from './ui.js';
 import { shell, shortDigests } from './format.js';
+import { isWithin, localTime, rfc3339, windowsOf } from './moments.js';
+import { TimePicker, timeValue } from './timeline.js';
 
 export const servicePath = (name) => '/services/' + encodeURIComponent(name);
 
@@ -90,9 +92,15 @@ export function unbind({ name }, client, done) {
   });
 }
 
-// changeVersion resolves when an upgrade or a rollback has begun, and rejects if it is refused.
-// From then on, it calls report with { steps, running, error }.
-function changeVersion(name, verb, body, report) {
+// changeVersion resolves when an upgrade, a restore or a rollback has begun, and rejects if it is refused.
+// From then on, it calls report with { steps, running, error, outcome }. describe returns the outcome for the resulting database.
+function changeVersion(
+  name,
+  verb,
+  body,
+  report,
+  describe = ({ image }) => `${shortName(name)} now runs ${shortDigests(image)}.`,
+) {
   const steps = [];
   let result;
 
@@ -105,9 +113,9 @@ function changeVersion(name, verb, body, report) {
     };
     const finish = () => {
       if (!result) throw new Error('The connection was lost. The page Operations says how it has ended.');
-      report({ steps });
-      const outcome = verb === 'password' ? 'has a new password' : `now runs ${shortDigests(result.image)}`;
-      toast(`${shortName(name)} ${outcome}.`);
+      const outcome = describe(result);
+      report({ steps, outcome });
+      toast(outcome);
     };
     const fail = (err) => {
       if (!steps.length) return refused(err);
@@ -154,10 +162,74 @@ export function rollBack({ name, server }, report) {
     danger: true,
     command: `ltc service rollback ${name}`,
     body: html`<p>
-      It returns to ${shortDigests(image)}, with the data in the volume ${volume}. Anything written since the version
-      changed isn't carried over. It stays in the volume ${server.volume}, and a second rollback returns to that.
+      It returns to ${shortDigests(image)}, with the data in the volume ${volume}. Anything written since that data was
+      replaced isn't carried over. It stays in the volume ${server.volume}, and a second rollback returns to that.
     </p>`,
     run: () => changeVersion(name, 'rollback', {}, report),
+  });
+}
+
+// restore needs a database with at least one window.
+export function restore({ name, server: { recovery } }, report) {
+  const short = shortName(name);
+  const targetOf = (f) => (f.inPlace ? '' : f.as.trim());
+  const option = (f, set, inPlace, label, hint) =>
+    html`<label class="checkbox-field">
+      <input
+        type="radio"
+        name="target"
+        value=${inPlace ? 'in-place' : 'copy'}
+        checked=${f.inPlace === inPlace}
+        onChange=${() => set('inPlace', inPlace)}
+      />
+      <span>${label}</span> <span class="hint">${hint}</span>
+    </label>`;
+  const inPlaceEffect = `Apps can't connect until ${short} is back at that time, and its current data is kept, so you can roll back.`;
+
+  ask({
+    title: `Restore ${short}`,
+    action: (f) => (f.inPlace ? `Take ${short} back` : 'Restore'),
+    danger: (f) => f.inPlace,
+    form: { time: timeValue(windowsOf(recovery.windows).at(-1).until), inPlace: false, as: `${short}-restored` },
+    isComplete: (f) => isWithin(windowsOf(recovery.windows), f.time.at) && (f.inPlace || targetOf(f) !== ''),
+    command: (f) =>
+      `ltc service restore ${name} --at ${f.time.at === undefined ? 'TIME' : rfc3339(f.time.at)}` +
+      (f.inPlace ? '' : ' --as ' + shell(targetOf(f) || 'NAME')),
+    body: (f, set) =>
+      html`<${TimePicker}
+          ranges=${recovery.windows}
+          project=${projectOf(name)}
+          value=${f.time}
+          onChange=${(time) => set('time', time)}
+        />
+        <div class="stack tight" role="radiogroup" aria-label="Where to restore">
+          ${option(f, set, false, 'As a second database', `Nothing changes in ${short}, and no app uses the new one.`)}
+          ${option(f, set, true, 'In place', inPlaceEffect)}
+        </div>
+        ${!f.inPlace && html`<${Field} f=${f} s=${set} name="as" label="Name of the second database" required />`}`,
+    run: (f) => {
+      const outcome = `${targetOf(f) || short} has ${f.inPlace ? 'its data' : `the data of ${short}`} as of ${localTime(f.time.at)}.`;
+      return changeVersion(name, 'restore', { at: rfc3339(f.time.at), as: targetOf(f) }, report, () => outcome);
+    },
+  });
+}
+
+export function setRecovery({ name }, on, done) {
+  const word = on ? 'on' : 'off';
+  const effect = on
+    ? 'From now on, it keeps seven days of history in its volume, and can be restored to any second of those.'
+    : "The history in its volume is deleted, and that can't be undone. Its current data doesn't change.";
+  ask({
+    title: `Turn ${word} point-in-time recovery for ${shortName(name)}?`,
+    action: on ? 'Turn on' : 'Delete the history',
+    danger: !on,
+    command: `ltc service recovery ${name} ${word}`,
+    body: html`<p>${effect} The database doesn't restart.</p>`,
+    run: async () => {
+      await call('PUT', servicePath(name) + '/recovery', { on });
+      done();
+      return `Point-in-time recovery is ${word} for ${shortName(name)}.`;
+    },
   });
 }
 
@@ -169,7 +241,7 @@ export function changePassword({ name }, report) {
     body: html`<p>
       The database restarts, and then the apps that are bound to it. Other copies of its URL stop working.
     </p>`,
-    run: () => changeVersion(name, 'password', {}, report),
+    run: () => changeVersion(name, 'password', {}, report, () => `${shortName(name)} has a new password.`),
   });
 }
 

@@ -5,6 +5,8 @@ import { Checkbox, Choice, Copyable, Field, ask, go, showError } from './ui.js';
 import { listFlags, words } from './data-forms.js';
 import { mayChange } from './session.js';
 import { moment, shell } from './format.js';
+import { rfc3339, secondsOf } from './moments.js';
+import { TimeField, timeValue } from './timeline.js';
 
 export const FORK_POLL_MS = 3000;
 export const forkPath = (name) => '/forks/' + encodeURIComponent(name);
@@ -37,9 +39,17 @@ const lifetimes = [
 ];
 const sources = {
   current: { text: 'The current data', flag: '', source: {} },
+  at: { text: 'The data at an earlier time' },
   backup: { text: 'The latest backup', flag: ' --backup latest', source: { backup: 'latest' } },
   none: { text: 'No data', flag: ' --no-data', source: { no_data: true } },
 };
+
+function sourceOf({ data, time }) {
+  if (data !== 'at') return sources[data];
+  const at = time.at === undefined ? 'TIME' : rfc3339(time.at);
+  return { flag: ' --at ' + at, source: { at } };
+}
+
 const ttlFlag = ({ ttl }) => ttl && ' --ttl ' + (ttl === '0' ? 'never' : ttl);
 
 // createFork offers to fork a project, and then opens the fork.
@@ -47,8 +57,9 @@ export function createFork(project) {
   ask({
     title: `Fork ${project}`,
     action: 'Fork',
-    form: { name: 'staging', data: 'current', ttl: '168h' },
-    command: (f) => `ltc fork ${shell(project)} ${shell(f.name)}${sources[f.data].flag}${ttlFlag(f)}`,
+    form: { name: 'staging', data: 'current', ttl: '168h', time: timeValue(secondsOf(Date.now())) },
+    isComplete: (f) => f.data !== 'at' || f.time.at !== undefined,
+    command: (f) => `ltc fork ${shell(project)} ${shell(f.name)}${sourceOf(f).flag}${ttlFlag(f)}`,
     body: (f, set) =>
       html`<${Field} f=${f} s=${set} name="name" label="Name" required />
         <${Choice}
@@ -58,10 +69,17 @@ export function createFork(project) {
           label="Data"
           options=${Object.entries(sources).map(([key, s]) => [key, s.text])}
         />
+        ${
+          f.data === 'at' &&
+          html`<${TimeField} value=${f.time} onChange=${(time) => set('time', time)} />
+            <p class="hint">
+              Data without point-in-time recovery comes from its last snapshot or backup before that time.
+            </p>`
+        }
         <${Choice} f=${f} s=${set} name="ttl" label="Delete it" options=${lifetimes} />
         <p>The fork gets the project's apps, variables and secrets. Its addresses have a password.</p>`,
     run: async (f) => {
-      const request = { name: f.name.trim(), source: sources[f.data].source, ttl: f.ttl };
+      const request = { name: f.name.trim(), source: sourceOf(f).source, ttl: f.ttl };
       const fork = await call('POST', `/projects/${project}/forks`, request);
       go('/projects/' + fork.name);
     },

@@ -74,6 +74,7 @@ function protectionText({ level, data, last_backup: lastBackup, partial }) {
     unavailable: ['bad', `${subject} is unavailable`],
     none: ['warn', `${subject} has no backup`],
     snapshots: ['warn', `${subject} has snapshots, but no backup`],
+    recovery: ['warn', `${subject} has point-in-time recovery, but no backup`],
     'old-backup': ['warn', `${subject} was last ${backedUp}`],
     'local-backup': ['warn', `${subject} was ${backedUp}, to the same machine`],
     copy: ['warn', `${subject} has a copy, but no recent backup`],

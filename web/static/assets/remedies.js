@@ -150,7 +150,10 @@ const table = [
   ['project allow NAME .*', (project) => forAdmins(link('Permissions', `/projects/${project}/settings`))],
   ['fork (?:show|refresh|remove) NAME', (name) => link(`Fork ${name}`, `/projects/${name}`)],
   ['fork add NAME .*', projectPage('Forks', 'forks')],
-  ['service (?:show|rollback|upgrade) NAME(?: .*)?', (name) => projectPage('Databases', 'data')(projectOf(name))],
+  [
+    'service (?:show|rollback|upgrade|restore|recovery) NAME(?: .*)?',
+    (name) => link('Databases', `/projects/${projectOf(name)}`),
+  ],
   ['catalog (?:list|search|add --help)', () => link('Catalogue', '/catalog')],
   ['token list|ssh-key list', () => link('Account', '/account')],
 

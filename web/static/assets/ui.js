@@ -129,6 +129,7 @@ export function summary(a) {
   if (n.crashed) return ['bad', `${n.crashed} crashed`];
   if (n.failed) return ['bad', 'failed'];
   if (n.claimed && a.spec.rollout?.data?.guarded && a.spec.rollout.data.pending) return ['bad', 'update failed'];
+  if (a.spec.maintenance) return ['warn', a.spec.maintenance];
   if (a.spec.rollout?.state === 'RUNNING') return ['warn', 'updating'];
   if (n.unclaimed) return ['warn', `${n.unclaimed} waiting`];
   const isServer = !a.spec.origin?.one_off && (a.spec.routes?.length || a.spec.tcp_routes?.length);
@@ -169,6 +170,7 @@ export function showError(error) {
 
 // ask opens a dialog. o has title, body (html), command (the equivalent ltc command),
 // action (the button's label), danger, and run: async (form) → notification. Without run, it only shows o.error.
+// body, command, action and danger may be functions of the form. The button is disabled while o.isComplete(form) is false.
 let open = () => {};
 export function ask(o) {
   open(o);
@@ -205,7 +207,7 @@ function Ask({ o, done }) {
   };
   const closeOnLink = (e) => e.target.closest('a') && ref.current.close();
   const change = (k, v) => setForm((f) => ({ ...f, [k]: v }));
-  const command = typeof o.command === 'function' ? o.command(form) : o.command;
+  const [command, action, danger] = [o.command, o.action, o.danger].map((v) => (typeof v === 'function' ? v(form) : v));
   return html`<dialog ref=${ref} onClose=${done} aria-labelledby="ask-title">
     <form onSubmit=${submit}>
       <h2 id="ask-title">${o.title}</h2>
@@ -224,8 +226,8 @@ function Ask({ o, done }) {
         <button type="button" onClick=${() => ref.current.close()}>${busy || !o.run ? 'Close' : 'Cancel'}</button>
         ${
           o.run &&
-          html`<button class="primary ${o.danger ? 'danger' : ''}" disabled=${busy}>
-            ${busy ? 'Please wait…' : o.action}
+          html`<button class="primary ${danger ? 'danger' : ''}" disabled=${busy || o.isComplete?.(form) === false}>
+            ${busy ? 'Please wait…' : action}
           </button>`
         }
       </div>

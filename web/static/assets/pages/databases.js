@@ -5,7 +5,8 @@ import { projectOf, shortName } from '../store.js';
 import { usePolled } from '../watched.js';
 import { Copyable, Empty, Failure, Icon, Section, showError } from '../ui.js';
 import { mayChange } from '../session.js';
-import { shortDigests } from '../format.js';
+import { bytes, count, moment, shortDigests } from '../format.js';
+import { secondsOf, windowsOf, zoneAt } from '../moments.js';
 import * as act from '../database-actions.js';
 
 const severities = { ready: 'ok', failing: 'bad', stopped: '' };
@@ -34,8 +35,8 @@ export function Databases({ project }) {
 function Database({ service, done }) {
   const { name, server } = service;
   const [isOpen, setOpen] = useState(false);
-  const [progress, setProgress] = useState({ steps: [] }); // of an upgrade or a rollback
-  const isBusy = Boolean(progress.running) || server.state === 'upgrading';
+  const [progress, setProgress] = useState({ steps: [] }); // of an upgrade, a restore or a rollback
+  const isBusy = Boolean(progress.running) || ['upgrading', 'restoring'].includes(server.state);
   const report = (next) => {
     setProgress(next);
     done();
@@ -70,6 +71,7 @@ function Database({ service, done }) {
       }
     </header>
     <${Bindings} service=${service} done=${done} />
+    ${(server.can_recover || server.recovery) && html`<${Recovery} service=${service} isBusy=${isBusy} report=${report} done=${done} />`}
     ${server.kept && !isBusy && html`<${KeptVersions} service=${service} report=${report} />`}
     <${Progress} ...${progress} />
     ${isOpen && html`<${Connection} service=${service} />`}
@@ -102,6 +104,51 @@ function Bindings({ service, done }) {
   </div>`;
 }
 
+function Recovery({ service, isBusy, report, done }) {
+  const { recovery } = service.server;
+  const short = shortName(service.name);
+  const canRestore = windowsOf(recovery?.windows ?? []).length > 0;
+  const word = recovery ? 'off' : 'on';
+  return html`<div class="row">
+      <div class="muted wrap">${recovery ? html`<${Windows} ...${recovery} />` : 'Point-in-time recovery is off.'}</div>
+      ${
+        mayChange() &&
+        html`<div class="row">
+          ${canRestore && html`<button aria-label=${'Restore ' + short} disabled=${isBusy} onClick=${() => act.restore(service, report)}><${Icon} name="History" />Restore…</button>`}
+          <button
+            class="quiet"
+            aria-label=${`Turn ${word} recovery for ${short}`}
+            disabled=${isBusy}
+            onClick=${() => act.setRecovery(service, !recovery, done)}
+          >
+            Turn ${word} recovery
+          </button>
+        </div>`
+      }
+    </div>
+    ${recovery?.problem && html`<div class="note lines">Lattice ${recovery.problem}</div>`}`;
+}
+
+function Windows({ windows, offsite, bytes: size, max_bytes: maxSize }) {
+  if (!windows.length) return 'It can be restored once its first base backup is complete.';
+
+  const period = ({ from, until }) => `from ${moment(from)} to ${until ? moment(until) : 'now'}`;
+  const whole = (ranges) => period({ from: ranges[0].from, until: ranges.at(-1).until });
+  const summary = `Restorable ${whole(windows)} (${zoneAt(secondsOf(windows[0].from))})`;
+  return html`${
+    windows.length > 1
+      ? html`<details>
+          <summary>${summary}, except in ${count(windows.length - 1, 'gap')}.</summary>
+          <ul>
+            ${windows.map((w) => html`<li>${period(w)}</li>`)}
+          </ul>
+        </details>`
+      : html`<div>${summary}.</div>`
+  }
+  ${offsite && html`<div>The backup location has the history ${whole(offsite)}${offsite.length > 1 && ', with gaps'}.</div>`}
+  ${maxSize > 0 && html`<div>The archive takes ${bytes(size)} of at most ${bytes(maxSize)}.</div>`}`;
+}
+
 function KeptVersions({ service, report }) {
   const label = 'Roll back ' + shortName(service.name);
   return html`<div class="row">
@@ -116,11 +163,11 @@ function KeptVersions({ service, report }) {
 }
 
 // Progress keeps the steps after the end, because they can contain warnings about the data.
-function Progress({ steps, running, error }) {
+function Progress({ steps, running, error, outcome }) {
   if (!steps.length) return null;
-  const outcome = running ? 'If you leave, it goes on under Operations.' : 'Finished.';
+  const last = running ? 'If you leave, it goes on under Operations.' : `Finished. ${outcome}`;
   return html`<div class="note lines ${error ? 'bad' : 'info'}" role="log">
-    ${steps.map((step) => html`<div>${shortDigests(step)}</div>`)}<b>${error ?? outcome}</b>
+    ${steps.map((step) => html`<div>${shortDigests(step)}</div>`)}<b>${error ?? last}</b>
   </div>`;
 }
 

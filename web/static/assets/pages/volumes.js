@@ -19,7 +19,7 @@ const states = {
   LOST: ['bad', 'lost', 'its directory is missing on the cell'],
   REMOVING: ['', 'removing', 'being deleted by the cell'],
   replaced: ['', 'replaced', 'other data has taken its place; see Kept data for the way back'],
-  filling: ['warn', 'being filled', 'an upgrade is writing to it'],
+  filling: ['warn', 'being filled', 'an upgrade or a restore is writing to it'],
 };
 
 const remove = (v, done) =>
