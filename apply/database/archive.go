@@ -18,16 +18,16 @@ import (
 //
 //	SYSTEM-SEGMENT-TIME-END.wal.zst            a WAL segment up to the position END, last written at TIME
 //	SYSTEM-SEGMENT-TIME-END.base.zst           a base backup that was complete at TIME, and needs the WAL from SEGMENT to END
-//	SYSTEM-SEGMENT-TIME-END-FROM-TENURE.span   empty; this data was the database from FROM to TIME, when its WAL had reached END
+//	SYSTEM-SEGMENT-TIME-END-FROM-TENURE.span   this data was the database from FROM to TIME, when its WAL had reached END; a tar
+//	                                           file of the server's settings at that time
 //
 // A tenure lasts until the database gets other data, or the same data on another cell. No span covers what a failover or a rollback has
 // lost, so those times are refused instead of being restored without some of their commits.
 
 const segmentBytes = 16 << 20
 
-// writeDelay is how long after a commit its record may be written, with a margin for times in whole seconds. PostgreSQL's limit without
-// synchronous_commit is three times wal_writer_delay.
-const writeDelay = 2 * time.Second
+// writeDelay is how long a full segment may wait in the server's memory: the largest wal_writer_delay, and a margin for whole seconds.
+const writeDelay = 12 * time.Second
 
 // A FileKind says what an ArchiveFile has.
 type FileKind string

@@ -36,7 +36,7 @@ func (t *Template) CanRecover(major string) bool {
 // A FileReader calls each for files of an archive, and returns its first error. content is only valid during the call.
 type FileReader func(ctx context.Context, each func(name string, size int64, content io.Reader) error) error
 
-// ArchiveWAL adds all that was committed more than two seconds ago to the archive, for a tenure of lower-case letters and digits. If that
+// ArchiveWAL adds all that was committed before this second to the archive, for a tenure of lower-case letters and digits. If that
 // fails, but the archive can be listed, the result has a Problem.
 func (s *Server) ArchiveWAL(ctx context.Context, tenure string) (Inventory, error) {
 	inv, err := s.list(ctx, s.recoveryRequest("archive_wal", tenure))

@@ -12,7 +12,6 @@ import (
 	"sync"
 	"time"
 
-	"lattice/api"
 	"lattice/app"
 	"lattice/app/human"
 	"lattice/app/sessions"
@@ -34,12 +33,12 @@ const (
 	baseTimeout    = 24 * time.Hour
 	baseRetryDelay = 5 * time.Minute
 	maxBasesAtOnce = 2
-
-	minArchiveMB = 64
 )
 
-// An archiveRecord exists for each database that has point-in-time recovery.
+// An archiveRecord exists for each database that has point-in-time recovery, or whose data may have had it.
 type archiveRecord struct {
+	IsOff bool `json:"is_off,omitempty"` // Data is then the last that was cleared of its archive and its replication slot
+
 	MaxMB int `json:"max_mb,omitempty"` // see api.RecoverySettings
 
 	Data   string `json:"data,omitempty"`   // what the database ran on in the last round; see Manager.dataOf
@@ -68,6 +67,7 @@ type archiver struct {
 	stopBase  context.CancelFunc // nil unless a base backup is being taken
 	baseFrom  uint64             // see database.Inventory.Plan
 	baseAfter time.Time          // when a base backup may be tried again
+	readers   int                // restores and uploads that need the files of an earlier round
 	troubles  map[task]trouble
 
 	copying map[database.FileKind]bool // the uploads that are running: of base backups, or of all other files
@@ -115,6 +115,12 @@ func (a *archiver) locked(do func()) {
 	do()
 }
 
+// keepFiles keeps rounds from deleting files until release is called, unless they need the room.
+func (a *archiver) keepFiles() (release func()) {
+	a.locked(func() { a.readers++ })
+	return func() { a.locked(func() { a.readers-- }) }
+}
+
 // report records the result of a task.
 func (a *archiver) report(of task, err error) {
 	a.mu.Lock()
@@ -130,9 +136,9 @@ func (a *archiver) report(of task, err error) {
 
 // archiveOf returns the record of a database's archive with the times of the last round, which aren't stored while nothing else changes.
 func (m *Manager) archiveOf(name string) (rec archiveRecord, isOn bool) {
-	rec, isOn = m.archives.Get(name)
-	if !isOn {
-		return rec, false
+	rec, exists := m.archives.Get(name)
+	if !exists || rec.IsOff {
+		return archiveRecord{}, false
 	}
 
 	a := m.archiverOf(name)
@@ -196,7 +202,13 @@ func (m *Manager) keepArchive(ctx context.Context, name string, running *sync.Wa
 	a := m.archiverOf(name)
 	a.locked(func() { a.nextAt = time.Now().Add(roundInterval - dueInterval) })
 	r, err := m.round(ctx, s, true)
-	if ctx.Err() != nil || errors.Is(err, errNoArchive) {
+	if errors.Is(err, errNoArchive) {
+		if err := m.clearNewData(ctx, s); err != nil && ctx.Err() == nil {
+			m.cfg.Log.Warn("can't drop the replication slot of a database without point-in-time recovery", "database", name, "err", err)
+		}
+		return
+	}
+	if ctx.Err() != nil {
 		return
 	}
 	a.report(archiving, err)
@@ -213,18 +225,17 @@ func (m *Manager) keepArchive(ctx context.Context, name string, running *sync.Wa
 		ctx, cancel := context.WithTimeout(ctx, baseTimeout)
 		a.stopBase = cancel
 		a.baseFrom = r.Head
-		running.Go(func() { m.takeBase(ctx, r) })
+		running.Go(func() { m.takeBase(ctx, a, r) })
 	})
 }
 
-func (m *Manager) takeBase(ctx context.Context, r roundResult) {
+func (m *Manager) takeBase(ctx context.Context, a *archiver, r roundResult) {
 	release, err := m.baseSlots.Acquire(ctx, struct{}{})
 	if err == nil {
 		err = r.server.TakeBase(ctx, r.upkeep.BaseBytes)
 		release()
 	}
 
-	a := m.archiverOf(r.server.App.Name)
 	a.report(takingBase, err)
 	a.locked(func() {
 		a.stopBase()
@@ -286,13 +297,19 @@ func (m *Manager) round(ctx context.Context, s service, isBackground bool) (r ro
 	}
 
 	var baseFrom uint64 // from before the listing, which may just miss the base backup
-	a.locked(func() { baseFrom = a.baseFrom })
+	var isBeingRead bool
+	a.locked(func() {
+		baseFrom = a.baseFrom
+		isBeingRead = a.readers > 0
+	})
 	if r.Inventory, err = server.ArchiveWAL(ctx, rec.Tenure); err != nil {
 		return r, err
 	}
 	r.upkeep = r.Plan(time.Now(), int64(rec.MaxMB)<<20, baseFrom)
-	if err := server.RemoveFiles(ctx, r.upkeep.Remove); err != nil {
-		return r, err
+	if !isBeingRead || r.upkeep.HasShrunk {
+		if err := server.RemoveFiles(ctx, r.upkeep.Remove); err != nil {
+			return r, err
+		}
 	}
 
 	r.Files = r.Files.Without(r.upkeep.Remove)
@@ -372,10 +389,10 @@ func (m *Manager) recordRound(s service, was archiveRecord, volumeID string, r r
 	return m.putArchive(name, rec)
 }
 
-// putArchive stores the record of an archive, unless its database was deleted meanwhile.
+// putArchive stores the record of an archive, unless that was deleted meanwhile.
 func (m *Manager) putArchive(name string, rec archiveRecord) error {
 	return m.archives.Change(func(changes map[string]*archiveRecord) error {
-		if _, exists := m.archives.Get(name); exists {
+		if stored, exists := m.archives.Get(name); exists && !stored.IsOff {
 			changes[name] = &rec
 		}
 		return nil
@@ -449,79 +466,4 @@ func (m *Manager) problemsOf(name string, now time.Time) (all []app.Problem) {
 		}
 	}
 	return all
-}
-
-// SetRecovery implements server.Databases.
-func (m *Manager) SetRecovery(ctx context.Context, name string, r api.RecoverySettings) error {
-	if mb := r.MaxMB; mb != nil && *mb != 0 && (*mb < minArchiveMB || *mb > app.MaxSizeMB) {
-		return app.Invalid("invalid bound of %d MiB for the archive: use %dM to 16T, or 0 for the default", *mb, minArchiveMB)
-	}
-
-	return m.changeVersion(ctx, name, func(s service) error {
-		endTurn, err := m.turns.Acquire(ctx, name)
-		if err != nil {
-			return err
-		}
-		defer endTurn()
-
-		if !r.On {
-			return m.stopArchiving(ctx, s)
-		}
-		if err := m.checkCanRecover(s); err != nil {
-			return err
-		}
-
-		rec, _ := m.archiveOf(name)
-		rec.MaxMB = *cmp.Or(r.MaxMB, &rec.MaxMB)
-		rec.MaxBytes = 0 // until the next round
-		a := m.archiverOf(name)
-		a.locked(func() {
-			a.nextAt = time.Time{}
-			a.baseAfter = time.Time{}
-			delete(a.troubles, keeping)
-		})
-		return m.archives.Put(name, rec)
-	})
-}
-
-func (m *Manager) checkCanRecover(s service) error {
-	name := s.status.App.Name
-	switch p := m.cfg.Scheduler.Project(app.ProjectOf(name)); {
-	case p.Fork != nil:
-		return app.Invalid("%s is in a fork, and forks have no point-in-time recovery: refresh the fork to get new data", name)
-	case !s.template.CanRecover(s.Versions[0].Major):
-		return app.WithRemedies(app.Invalid("only PostgreSQL 13 and later has point-in-time recovery, and %s runs %s", name, s.Versions[0].Image),
-			app.NewRemedy("takes a snapshot of it every hour", "volume", "set", name, "--snapshot-every", "@hourly"))
-	}
-	return nil
-}
-
-// stopArchiving deletes the archive in a database's current volume. The caller has its turn.
-func (m *Manager) stopArchiving(ctx context.Context, s service) error {
-	name := s.status.App.Name
-	if _, isOn := m.archives.Get(name); !isOn {
-		return nil
-	}
-	if err := s.checkReady("its archive to be deleted"); err != nil {
-		return err
-	}
-
-	a := m.archiverOf(name)
-	a.locked(func() {
-		if a.stopBase != nil {
-			a.stopBase()
-		}
-	})
-	if s.template.CanRecover(s.Versions[0].Major) {
-		server, _, err := m.archiveServer(s, false)
-		if err != nil {
-			return err
-		}
-		if err := server.StopArchiving(ctx); err != nil {
-			return app.Conflict("point-in-time recovery stays on, because the archive of %s can't be deleted: %v", name, err)
-		}
-	}
-
-	a.locked(func() { clear(a.troubles) })
-	return m.archives.Delete(name)
 }

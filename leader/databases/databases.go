@@ -3,7 +3,7 @@
 //
 // record.go has what is stored and the pure decisions, upgrade.go and trial.go the change to another major version, password.go
 // the change of a password, and restore.go what a backup needs. For point-in-time recovery, archiver.go keeps the archive, offsite.go
-// copies that to the backup location, and rewind.go restores from either.
+// copies that to the backup location, rewind.go restores from either, and archive_settings.go turns it on and off.
 package databases
 
 import (
@@ -276,17 +276,10 @@ func (m *Manager) createApp(
 		}
 	}
 	if _, err = m.cfg.Scheduler.Create(ctx, a); err != nil && !existed {
-		_ = m.forget(name) // a record without data does no harm
+		_ = m.archives.Delete(name)
+		_ = m.records.Delete(name) // records without data do no harm
 	}
 	return err
-}
-
-// forget deletes the records of databases.
-func (m *Manager) forget(names ...string) error {
-	if err := m.archives.Delete(names...); err != nil {
-		return err
-	}
-	return m.records.Delete(names...)
 }
 
 // describe returns the version of the engine in v, such as "17 on Alpine".
@@ -393,10 +386,10 @@ func (m *Manager) deleteData(ctx context.Context, name string, rec record) error
 	if err := m.cfg.Scheduler.Volumes().RemoveUnmounted(ctx, ids); err != nil {
 		return err
 	}
-	if hasBackups { // they still need the password
-		return m.archives.Delete(name)
+	if err := m.deleteHistory(ctx, name); err != nil || hasBackups { // backups still need the password
+		return err
 	}
-	return m.forget(name)
+	return m.records.Delete(name)
 }
 
 // CheckUpdate returns an error if a user's update would separate a managed database from its data. next has its image

@@ -20,7 +20,13 @@ func (m *Manager) HasProject(project string) bool { return m.countRecords(projec
 // Purge deletes the records of a project's databases, whose data must be gone.
 func (m *Manager) Purge(project string) error {
 	names := slices.Collect(maps.Keys(m.records.All()))
-	return m.forget(slices.DeleteFunc(names, func(name string) bool { return app.ProjectOf(name) != project })...)
+	names = slices.DeleteFunc(names, func(name string) bool { return app.ProjectOf(name) != project })
+	for _, name := range names {
+		if err := m.deleteHistory(context.Background(), name); err != nil {
+			return err
+		}
+	}
+	return m.records.Delete(names...)
 }
 
 // Fork gives the new fork p the records of the databases among its apps, which don't exist yet. In an empty fork, the databases get new
@@ -47,6 +53,11 @@ func (m *Manager) Fork(ctx context.Context, p app.Project, apps []app.App) ([]ap
 		}
 		if err := m.records.Put(a.Name, rec); err != nil {
 			return nil, err
+		}
+		if _, hasSlot := m.archives.Get(parent.status.App.Name); hasSlot {
+			if err := m.archives.Put(a.Name, archiveRecord{IsOff: true}); err != nil {
+				return nil, err
+			}
 		}
 	}
 	return apps, nil
@@ -151,7 +162,7 @@ func (m *Manager) Refresh(ctx context.Context, p app.Project, apps []app.App) ([
 // CheckMoment.
 func (m *Manager) CheckForkAt(key app.VolumeKey, at time.Time) (hasArchive bool, err error) {
 	s, missing := m.load(key.App)
-	if _, isOn := m.archives.Get(key.App); !isOn || missing != nil || s.Versions[0].Key(key.App) != key {
+	if _, isOn := m.archiveOf(key.App); !isOn || missing != nil || s.Versions[0].Key(key.App) != key {
 		return false, nil
 	}
 	return true, m.CheckMoment(key.App, at)
@@ -176,6 +187,7 @@ func (m *Manager) ForkAt(
 		}
 
 		step("Restoring " + original.App + " as of " + at.Format(app.MomentLayout))
+		defer m.archiverOf(original.App).keepFiles()()
 		src, err := m.openSource(ctx, parent, at, p.Fork.Purpose == app.ForkDrill)
 		if err != nil {
 			return nil, err

@@ -45,7 +45,9 @@ func (m *Manager) beginCopies(ctx context.Context, r roundResult, running *sync.
 				return
 			}
 			a.copying[kind] = true
+			a.readers++
 			running.Go(func() {
+				defer a.locked(func() { a.readers-- })
 				defer a.locked(func() { delete(a.copying, kind) })
 				a.report(of, m.copyOffsite(ctx, r, kind))
 			})
@@ -155,7 +157,7 @@ func (m *Manager) sweep(ctx context.Context, name string) error {
 		return err
 	}
 
-	rec, isOn := m.archives.Get(name)
+	rec, isOn := m.archiveOf(name)
 	for _, tenure := range slices.Sorted(maps.Keys(all)) {
 		files := database.ParseArchive(all[tenure])
 		isExpired := len(files.Expired(time.Now().Add(-tenureRetention), 0)) == len(files)
@@ -172,6 +174,33 @@ func (m *Manager) sweep(ctx context.Context, name string) error {
 		m.archiverOf(name).noteOffsite(all)
 	}
 	return nil
+}
+
+// deleteHistory deletes what is left of the archives of a database whose data a user has deleted. Otherwise the next database with its
+// name could be restored to that data.
+func (m *Manager) deleteHistory(ctx context.Context, name string) error {
+	if _, exists := m.archives.Get(name); !exists {
+		return nil
+	}
+
+	isInFork := m.cfg.Scheduler.Project(app.ProjectOf(name)).Fork != nil
+	if m.cfg.Offsite.KeepsWAL() && !isInFork {
+		if err := m.removeOffsite(ctx, name); err != nil {
+			return app.WithRemedies(app.Conflict("the volumes of %s are deleted, but not its WAL at the backup location: %v", name, err),
+				app.NewRemedy("tries again", "service", "remove", name, "--delete-data"))
+		}
+	}
+
+	defer m.archivers.Delete(name)
+	return m.archives.Delete(name)
+}
+
+func (m *Manager) removeOffsite(ctx context.Context, name string) error {
+	all, err := m.cfg.Offsite.ListWAL(ctx, name)
+	for tenure, files := range all {
+		err = errors.Join(err, m.cfg.Offsite.RemoveWAL(ctx, name, tenure, files))
+	}
+	return err
 }
 
 // openOffsite returns the description of a tenure at the backup location, and the files that restore a moment from it.

@@ -21,7 +21,7 @@ import (
 // upgrade does. If it's interrupted, the volume is deleted, so no server ever resumes a recovery.
 
 // commitDelay is how long after a moment a round has all commits up to it.
-const commitDelay = 2 * time.Second
+const commitDelay = time.Second
 
 // A source is an archive from which a database can be restored: in one of its volumes, or at the backup location.
 type source struct {
@@ -101,7 +101,7 @@ func (m *Manager) openSource(ctx context.Context, s service, at time.Time, prefe
 	if s.Change != nil {
 		return src, errBusy(name)
 	}
-	if _, isOn := m.archives.Get(name); !isOn || at.After(time.Now().Add(commitDelay)) {
+	if _, isOn := m.archiveOf(name); !isOn || at.After(time.Now().Add(commitDelay)) {
 		return src, m.CheckMoment(name, at)
 	}
 
@@ -205,7 +205,7 @@ func (m *Manager) RestoreAt(ctx context.Context, name string, r api.DatabaseRest
 func (m *Manager) Rewind(ctx context.Context, name string, at time.Time, step func(string), commit func() error) error {
 	return m.changeVersion(ctx, name, func(s service) error {
 		step("Looking for the moment in the archive")
-		src, err := m.openSource(ctx, s, at, false)
+		src, err := m.openSource(ctx, s, at, false) // it reads a volume without a server, so no round deletes files
 		if err != nil {
 			return err
 		}
@@ -299,12 +299,12 @@ func (m *Manager) restoreAs(ctx context.Context, from service, name string, at t
 	defer unlock()
 
 	if _, isKnown := m.records.Get(name); isKnown || len(m.volumesOf(name)) > 0 {
-		return app.WithRemedies(fmt.Errorf("the database %s, or its data, %w: choose another name", name, app.ErrExists),
-			app.NewRemedy("deletes it for good", "service", "remove", name, "--delete-data"))
+		return fmt.Errorf("the database %s, or its data, %w: choose another name for the copy", name, app.ErrExists)
 	}
 
 	step("Looking for the moment in the archive")
 	original := from.status.App
+	defer m.archiverOf(original.Name).keepFiles()()
 	src, err := m.openSource(ctx, from, at, false)
 	if err != nil {
 		return err

@@ -186,6 +186,12 @@ func TestPointInTimeHistories(t *testing.T) {
 	u.isRefused("ltc service recovery db.then on", "forks have no point-in-time recovery")
 	u.sh("ltc service restore db --at %s --yes", two)
 	u.expectIn("db", "one two")
+
+	u.sh("ltc service recovery db off --yes; ltc service rollback db --yes")
+	eventually(t, 3*time.Minute, "the kept volume loses its slot", func() string {
+		slots := u.send("db", "SELECT slot_name FROM pg_replication_slots;")
+		return either(slots == "", slots)
+	})
 }
 
 // TestPointInTimeFaults checks that a restore is exact or fails, and that the archive never stops its database.
@@ -197,6 +203,18 @@ func TestPointInTimeFaults(t *testing.T) {
 	u := newRewinder(t, a)
 	u.create()
 	const switchWAL = "SELECT pg_switch_wal();"
+
+	// Settings aren't in the WAL, and commits need not be flushed.
+	u.send("db", `ALTER SYSTEM SET max_prepared_transactions = 5; ALTER SYSTEM SET wal_writer_delay = '10s';
+		ALTER SYSTEM SET synchronous_commit = off;`)
+	u.sh("ltc restart db")
+	u.send("db", "BEGIN; CREATE TABLE prepared (); PREPARE TRANSACTION 'p'; COMMIT PREPARED 'p';"+fmt.Sprintf(u.engine.write, "unflushed"))
+	unflushed := u.mark()
+	u.send("db", "SELECT pg_logical_emit_message(false, 'test', 'after' || 'wards');")
+	u.sh("ltc service restore db --at %s --as copy", unflushed)
+	has(t, u.send("copy", "SHOW wal_writer_delay;"+u.engine.read), "10s", "unflushed")
+	u.sh("ltc exec copy -- sh -c '! grep -rlE \"afterwards|unflushed\" $PGDATA/pg_wal'; ltc service remove copy --delete-data --yes")
+	u.send("db", "DELETE FROM words; ALTER SYSTEM RESET ALL; SELECT pg_reload_conf();")
 
 	// The leader dies during the replay. A server that resumed that would go on to the DELETE.
 	u.add("db", "one")
@@ -276,6 +294,11 @@ func TestPointInTimeFaults(t *testing.T) {
 	u.sh("ltc service recovery db off --yes; ltc exec db -- sh -c '! ls -d /var/lib/postgresql/.lattice*'")
 	has(t, u.send("db", "SELECT count(*) || ' slots' FROM pg_replication_slots; SHOW max_slot_wal_keep_size;"), "0 slots", "-1")
 	u.isRefused("ltc service restore db --yes --at "+asleep, "service recovery db.postgres on")
+
+	u.sh("ltc service recovery db on; ltc exec db -- sh -c 'mkdir /tmp/space; chown postgres /tmp/space'")
+	u.awaitWindow()
+	u.send("db", "CREATE TABLESPACE other LOCATION '/tmp/space';")
+	u.isRefused("ltc service restore db --as rescue --at "+u.mark(), "the nearest time that works", "tablespaces")
 }
 
 // directly returns a command that runs SQL in the database without Lattice.
@@ -319,4 +342,8 @@ func TestPointInTimeAfterAFire(t *testing.T) {
 	has(t, u.sh("ltc service show db"), "After a fire")
 	u.sh("ltc service restore db --at %s --yes", good)
 	u.expectIn("db", "nightly precious")
+
+	u.sh("ltc service remove db --delete-data --yes; while ltc volumes | grep -q data; do sleep 0.2; done")
+	u.sh("ltc service create db postgres")
+	u.isRefused("ltc service restore db --yes --at "+good, "can't be restored to")
 }

@@ -39,18 +39,24 @@ free_kib() {
 
 list_archive() { [ ! -d "$1" ] || ls -ln "$1" | awk '/^-/ { print "file", $5, $9 }'; }
 
-# read_state sets variables. All that was committed by $until, even without synchronous_commit, ends before $flushed.
+# read_state sets variables. All that was committed by $until ends before $flushed: without synchronous_commit, that takes a commit of our own.
 read_state() {
 	state=$(sql -F ' ' <<-EOF
-		SELECT floor(extract(epoch FROM now())) - 1, ceil(extract(epoch FROM pg_postmaster_start_time())),
+		SET synchronous_commit = local;
+		SELECT floor(extract(epoch FROM now())) AS until \gset
+		SELECT count(pg_logical_emit_message(true, 'lattice', 'flush')) WHERE pg_current_wal_insert_lsn() > pg_current_wal_flush_lsn() \gset
+		SELECT :until, ceil(extract(epoch FROM pg_postmaster_start_time())),
 			(SELECT to_hex(system_identifier) FROM pg_control_system()), left(pg_walfile_name(lsn), 8), lsn - '0/0',
 			coalesce((SELECT restart_lsn - '0/0' FROM pg_replication_slots WHERE slot_name = '$slot' AND wal_status <> 'lost'), 0),
 			(SELECT setting FROM pg_settings WHERE name = 'wal_segment_size'), current_setting('max_slot_wal_keep_size'),
+			(SELECT count(*) - 2 FROM pg_tablespace),
+			(SELECT count(*) FROM pg_file_settings WHERE sourcefile LIKE '%auto.conf' AND (name, lower(setting)) IN
+				(('wal_level', 'minimal'), ('max_replication_slots', '0'))),
 			(SELECT sum(pg_database_size(oid)) FROM pg_database), current_setting('data_directory')
 		FROM pg_current_wal_flush_lsn() lsn
 	EOF
 	)
-	read -r until started system timeline flushed retained segment_size slot_limit database_bytes data <<-EOF
+	read -r until started system timeline flushed retained segment_size slot_limit tablespaces bans database_bytes data <<-EOF
 		$state
 	EOF
 }
@@ -65,7 +71,9 @@ archive_wal() {
 }
 
 copy_wal() {
-	[ "$segment_size" = $segment_bytes ] || die "Only WAL segments of 16 MB can be archived."
+	[ "$segment_size" = $segment_bytes ] || give_up "Only WAL segments of 16 MB can be archived."
+	[ "$tablespaces" = 0 ] || give_up "A server with tablespaces can't be restored. Drop them, or turn point-in-time recovery off."
+	[ "$bans" = 0 ] || give_up "The server is set to have no replication slots. Reset wal_level and max_replication_slots."
 	reserve=262144
 	[ "$LATTICE_LIMIT" = 0 ] || [ $((LATTICE_LIMIT / 8)) -ge $reserve ] || reserve=$((LATTICE_LIMIT / 8))
 	need_room
@@ -84,16 +92,19 @@ copy_wal() {
 		[ ! -e "$span" ] || started=$(echo "$span" | cut -d - -f 5)
 	done
 	sync .
-	touch "$(printf '%s-%s-%s-%X-%s-%s.span' "$system" "$(segment_name $((flushed / segment_bytes)))" "$until" "$flushed" "$started" "$1")"
+	tar -cf .$$.part -C "$data" postgresql.auto.conf pg_hba.conf
+	name=$(segment_name $((flushed / segment_bytes)))
+	commit .$$.part "$(printf '%s-%s-%s-%X-%s-%s.span' "$system" "$name" "$until" "$flushed" "$started" "$1")"
 	[ "$retained" = "$flushed" ] || sql -c "SELECT pg_replication_slot_advance('$slot', '$(printf %X/%X $((flushed >> 32)) $((flushed & 0xFFFFFFFF)))')"
 }
 
-# need_room gives up the WAL that is waiting rather than fill the disk. That leaves a gap.
-need_room() {
-	[ "$free" -lt "$reserve" ] || return 0
+# give_up fails, and lets the server delete the WAL that is waiting. That leaves a gap.
+give_up() {
 	drop_slot
-	die "Only $((free / 1024)) MiB are free, which the database needs for itself."
+	die "$1"
 }
+
+need_room() { [ "$free" -ge "$reserve" ] || give_up "Only $((free / 1024)) MiB are free, which the database needs for itself."; }
 
 # open_archive enters the archive, and deletes what interrupted commands have left there.
 open_archive() {
@@ -166,7 +177,7 @@ take_base() {
 	[ -n "$start" ] || die "The base backup has no label."
 	sql -c 'SET synchronous_commit = local' -c "SELECT pg_logical_emit_message(true, 'lattice', 'base backup')" >/dev/null
 	read_state
-	commit .$$.part "$(printf '%s-%s-%s-%X.base.%s' "$system" "$start" $((until + 2)) "$flushed" $format)"
+	commit .$$.part "$(printf '%s-%s-%s-%X.base.%s' "$system" "$start" $((until + 1)) "$flushed" $format)"
 	sync .
 }
 
@@ -210,6 +221,7 @@ recover() {
 
 	mkdir -m 700 pgdata
 	within_room unpack_base
+	tar -xf "$files/$(cd "$files" && ls "${base%%-*}"-*.span | sort -t - -k 3,3n | tail -n 1)" -C pgdata # settings aren't in the WAL
 	within_room replay
 }
 
@@ -266,11 +278,13 @@ fetch_segment() {
 # Its settings are arguments, so that the data doesn't keep them.
 replay() {
 	touch pgdata/recovery.signal
+	echo 'local all all trust' >hba
 	# shellcheck disable=SC2016
 	LATTICE_FILES=$files postgres -D "$work/pgdata" --restore_command='sh -c "$LATTICE_SCRIPT" sh fetch_segment %f %p' \
 		--recovery_target_lsn="$target" --recovery_target_inclusive=on --recovery_target_action=promote --recovery_target_timeline=current \
 		--hot_standby=off --listen_addresses= --unix_socket_directories="$work" --port=5432 --ssl=off --fsync=off --autovacuum=off \
 		--max_worker_processes=0 --max_logical_replication_workers=0 --archive_mode=off --synchronous_standby_names= \
+		--hba_file="$work/hba" --max_prepared_transactions=1000 --wal_recycle=off --wal_keep_size=0 \
 		--logging_collector=off --log_destination=stderr --lc_messages=C >log 2>&1 &
 	server=$!
 	trap 'kill -QUIT $server' TERM
@@ -278,6 +292,7 @@ replay() {
 		kill -0 $server 2>/dev/null || die "The WAL can't be replayed: $(grep -aE 'FATAL|PANIC' log | head -n 3)"
 		sleep 0.1
 	done
+	sql -h "$work" -p 5432 -c 'SELECT pg_switch_wal()' >/dev/null # so that the last checkpoint deletes all WAL of the original
 	kill -INT $server
 	wait $server || die "The server didn't shut down cleanly: $(tail -n 3 log)"
 	grep -aq 'recovery stopping after WAL location' log || die "The server has stopped replaying before the target."
