@@ -278,7 +278,7 @@ type AppStatus struct {
 	// own containers.
 	RestorePoint *RestorePoint `json:"restore_point,omitempty"`
 
-	RestoredBy   string       `json:"restored_by,omitempty"`  // the ID of the last release that has rolled the app's data back
+	RestoredBy   string       `json:"restored_by,omitempty"`  // the ID of the last rollback that has taken the app's data back
 	DelayedStart DelayedStart `json:"delayed_start,omitzero"` // set when the data of its dependencies is restored
 
 	FilesChange FilesChange `json:"files_change,omitzero"` // decides whether cells delete files from copied directories

@@ -3,14 +3,15 @@ package app
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 )
 
 // A RestorePart says which data a rollback with data takes back, and which it leaves as it is.
 type RestorePart struct {
-	Snapshots []ReleaseSnapshot // only with the volumes that go back
-	GoesBack  []string          // the names of those volumes, sorted
+	Snapshots []ReleaseSnapshot // only with the volumes and databases that go back
+	GoesBack  []string          // the names of those volumes, and of the current ones of those databases; sorted
 	Stays     []string          // the other data that the apps write to, sorted
 }
 
@@ -26,18 +27,19 @@ func ChooseRestorePart(
 	unknown := slices.Clone(only)
 
 	for _, s := range snapshots {
-		part := ReleaseSnapshot{Name: s.Name}
+		var chosen []string
 		for _, v := range volumes {
 			isNamed := len(only) == 0 || slices.ContainsFunc(names(v), func(name string) bool { return slices.Contains(only, name) })
-			if !isNamed || v.State == VolumeSpare || !v.IsCurrent() || !slices.Contains(s.Volumes, v.ID) {
+			item := s.itemFor(v)
+			if !isNamed || v.State == VolumeSpare || !v.IsCurrent() || item == "" || slices.Contains(p.GoesBack, v.VolumeKey.String()) {
 				continue
 			}
-			part.Volumes = append(part.Volumes, v.ID)
+			chosen = append(chosen, item)
 			p.GoesBack = append(p.GoesBack, v.VolumeKey.String())
 			unknown = slices.DeleteFunc(unknown, func(name string) bool { return slices.Contains(names(v), name) })
 		}
-		if len(part.Volumes) > 0 {
-			p.Snapshots = append(p.Snapshots, part)
+		if len(chosen) > 0 {
+			p.Snapshots = append(p.Snapshots, s.Only(func(item string) bool { return slices.Contains(chosen, item) }))
 		}
 	}
 
@@ -55,6 +57,20 @@ func ChooseRestorePart(
 	err := Invalid("nothing was rolled back, because only a part of the data has a snapshot from then: %s would go back, but not %s",
 		strings.Join(p.GoesBack, ", "), strings.Join(p.Stays, ", "))
 	return p, WithRemedies(err, remedy(strings.Join(p.GoesBack, ",")))
+}
+
+// databaseVolume matches the names that a managed database gives its own volumes. A user may have mounted others.
+var databaseVolume = regexp.MustCompile(`^data(-\d+)?$`)
+
+// itemFor returns the one of Items that has the data of v, or "".
+func (s ReleaseSnapshot) itemFor(v VolumeStatus) string {
+	if slices.Contains(s.Volumes, v.ID) {
+		return v.ID
+	}
+	if _, isDatabase := s.Databases[v.App]; isDatabase && databaseVolume.MatchString(v.Name) {
+		return v.App
+	}
+	return ""
 }
 
 // writtenBy returns the sorted names of the existing volumes and the directories that apps write to.
@@ -88,4 +104,13 @@ func (p RestorePart) String() string {
 		text += fmt.Sprintf(" This stays as it is: %s.", strings.Join(p.Stays, ", "))
 	}
 	return text
+}
+
+// FromSnapshots returns GoesBack without the databases that are restored to a point in time.
+func (p RestorePart) FromSnapshots() []string {
+	databases := DatabasesIn(p.Snapshots)
+	return slices.DeleteFunc(slices.Clone(p.GoesBack), func(volume string) bool {
+		owner, _, _ := strings.Cut(volume, "/")
+		return !databases[owner].IsZero()
+	})
 }

@@ -52,6 +52,29 @@ func TestRestoreIsWholeOrNamed(t *testing.T) {
 	}
 }
 
+func TestADatabaseGoesBackToItsMoment(t *testing.T) {
+	db := app.App{Name: "db", Spec: app.Spec{Volumes: []app.Volume{{Source: "data-2", Path: "/data"}, {Source: "exports", Path: "/out"}}}}
+	volumes := []app.VolumeStatus{
+		volumeOf("db", "data", app.VolumeRoleKept), volumeOf("db", "data-2", app.VolumeRoleCurrent),
+		volumeOf("db", "exports", app.VolumeRoleCurrent),
+	}
+	moment := app.ReleaseSnapshot{Name: "a", Databases: map[string]time.Time{"db": time.Unix(1, 0)}}
+	later := app.ReleaseSnapshot{Name: "b", Volumes: []string{"db-data-2", "db-exports"}}
+	remedy := func(part string) app.Remedy { return app.NewRemedy("works", "rollback", "--only", part) }
+
+	_, err := app.ChooseRestorePart([]app.App{db}, volumes, []app.ReleaseSnapshot{moment}, nil, remedy)
+	if !strings.Contains(fmt.Sprint(err), "db/data-2/0 would go back, but not db/exports/0") {
+		t.Errorf("with another volume: %v", err)
+	}
+
+	for only, want := range map[string]string{"": "1 [db/exports/0]", "db/data-2/0": "1 []", "db/exports/0": "0 [db/exports/0]"} {
+		part, err := app.ChooseRestorePart([]app.App{db}, volumes, []app.ReleaseSnapshot{moment, later}, strings.Fields(only), remedy)
+		if got := fmt.Sprint(len(app.DatabasesIn(part.Snapshots)), part.FromSnapshots()); got != want || err != nil {
+			t.Errorf("only %q: got %s and %v, want %s", only, got, err, want)
+		}
+	}
+}
+
 func TestBackupsOfADatabaseSpanItsVersions(t *testing.T) {
 	backupOf := func(name, source string, hour int, template string) app.VolumeBackup {
 		b := app.VolumeBackup{Volume: app.VolumeKey{App: name, Name: source}, At: time.Date(2027, 1, 1, hour, 0, 0, 0, time.UTC)}

@@ -2,6 +2,7 @@ package app
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 )
@@ -45,14 +46,58 @@ type RolloutData struct {
 // apps that the release starts, and the services that those depend on. The zero value means that none were taken.
 type ReleaseSnapshot struct {
 	Name    string   `json:"name"`
-	Volumes []string `json:"volumes"` // their IDs
+	Volumes []string `json:"volumes,omitempty"` // their IDs
+
+	// Databases has that moment for the managed databases that have point-in-time recovery in place of snapshots, by their unique names.
+	// Each time is by the clock of the database's cell.
+	Databases map[string]time.Time `json:"databases,omitempty"`
+}
+
+// Items returns the IDs of the volumes in s, and the names of its databases. A database has another volume after each restore.
+func (s ReleaseSnapshot) Items() []string {
+	return slices.Concat(s.Volumes, slices.Sorted(maps.Keys(s.Databases)))
+}
+
+// Only returns s with the Items that keep accepts. It doesn't modify s.
+func (s ReleaseSnapshot) Only(keep func(item string) bool) ReleaseSnapshot {
+	part := ReleaseSnapshot{Name: s.Name}
+	for _, id := range s.Volumes {
+		if keep(id) {
+			part.Volumes = append(part.Volumes, id)
+		}
+	}
+
+	part.Databases = maps.Clone(s.Databases)
+	maps.DeleteFunc(part.Databases, func(name string, _ time.Time) bool { return !keep(name) })
+	if len(part.Databases) == 0 {
+		part.Databases = nil
+	}
+	return part
+}
+
+// DatabasesIn returns the Databases of all the snapshots, of which no two may have the same one. The result isn't nil.
+func DatabasesIn(snapshots []ReleaseSnapshot) map[string]time.Time {
+	all := map[string]time.Time{}
+	for _, s := range snapshots {
+		maps.Copy(all, s.Databases)
+	}
+	return all
+}
+
+// DescribeRewinds returns a line for each database that a rollback has taken back to a moment, with the time in a zone.
+func DescribeRewinds(moments map[string]time.Time, zone *time.Location) (lines []string) {
+	for _, name := range slices.Sorted(maps.Keys(moments)) {
+		lines = append(lines, fmt.Sprintf("%s has its data as of %s. What it had is kept: 'ltc service rollback %[1]s' returns to that.",
+			name, moments[name].In(zone).Format(MomentLayout)))
+	}
+	return lines
 }
 
 // A RestorePoint is an app's part of a ReleaseSnapshot.
 type RestorePoint struct {
-	Snapshot ReleaseSnapshot `json:"snapshot"`           // only with the volumes of the app and of its dependencies
+	Snapshot ReleaseSnapshot `json:"snapshot"`           // only with the data of the app and of its dependencies
 	Revision uint64          `json:"revision"`           // the app's revision before the release
-	Restored bool            `json:"restored,omitempty"` // the volumes were rolled back to Snapshot
+	Restored bool            `json:"restored,omitempty"` // the data was rolled back to Snapshot
 }
 
 // A DataUse says which data the new version of an app can change during a release.
@@ -84,11 +129,12 @@ func (u DataUse) Dependencies(needsOf func(name string) []string) (all []string)
 	return all
 }
 
-// A DelayedStart makes the new instances of an app wait for the dependencies that a restore of their data restarts. The zero
-// value delays nothing.
+// A DelayedStart makes the new instances of an app wait for the dependencies that a restore of their data restarts, or those of a
+// restored database for the later versions of its clients to stop. The zero value delays nothing.
 type DelayedStart struct {
-	Needs []string  `json:"needs"` // the apps to wait for
-	Until time.Time `json:"until"` // when the wait ends at the latest
+	Needs   []string  `json:"needs,omitempty"`   // the apps to wait for
+	Clients []string  `json:"clients,omitempty"` // the apps whose other revisions have to stop first
+	Until   time.Time `json:"until"`             // when the wait ends at the latest
 }
 
 // DataRevision returns the revision at which RestoreData leaves a.
@@ -154,6 +200,8 @@ func (d RolloutData) Note() string {
 	switch {
 	case d.Unprotected:
 		return "its data may have been changed by the failed update, and there is no snapshot from before it"
+	case d.Restored && d.Snapshot == "":
+		return "its databases were restored to before that, and the replaced data is kept"
 	case d.Restored:
 		return "its volumes were rolled back to the snapshot " + d.Snapshot + ", and the replaced data is kept as another snapshot"
 	}

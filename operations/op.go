@@ -58,6 +58,9 @@ func FromContext(ctx context.Context) *Op {
 	return o
 }
 
+// Delegate returns a context whose new operations work on behalf of o, and so don't wait for its claims.
+func (o *Op) Delegate(ctx context.Context) context.Context { return context.WithValue(ctx, opKey{}, o) }
+
 // ForUndo returns the context in which the work of ctx is undone. Unlike ctx, it goes on when a user cancels the operation.
 func ForUndo(ctx context.Context) context.Context {
 	if o := FromContext(ctx); o != nil {

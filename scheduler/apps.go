@@ -103,7 +103,7 @@ func (s *Scheduler) withApp(c app.StoreChange, a app.App) app.StoreChange {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	c.PutApps = []app.App{a}
+	c.PutApps = append([]app.App{a}, c.PutApps...)
 	c.PutVolumes = s.volumes.ForApp(c.PutVolumes, a)
 	return c
 }

@@ -144,7 +144,9 @@ func (s *Scheduler) withHandovers(c app.StoreChange) app.StoreChange {
 			c.PutWriters = append(c.PutWriters, app.StoppingWriter{ID: id, App: p.App, Index: p.Index, Cell: p.Cell, Data: data})
 		}
 	}
-	isDelayed := func(p app.Placement) bool { return s.awaitedDependency(p.App) != "" || s.awaitedDatabase(p) != "" }
+	isDelayed := func(p app.Placement) bool {
+		return s.awaitedDependency(p.App) != "" || s.awaitedClient(p.App) != "" || s.awaitedDatabase(p) != ""
+	}
 	if len(c.PutWriters)+len(s.writers) == 0 && !slices.ContainsFunc(c.PutPlacements, isDelayed) {
 		return c
 	}
@@ -250,6 +252,9 @@ func (s *Scheduler) handoverReason(p app.Placement) string {
 	if other := s.awaitedDependency(p.App); other != "" {
 		return "waiting for " + other + " to start on the restored data"
 	}
+	if client := s.awaitedClient(p.App); client != "" {
+		return "waiting for the later version of " + client + " to stop, which must not write to the restored data"
+	}
 	if database := s.awaitedDatabase(p); database != "" {
 		return "waiting for its database " + database + " to be ready"
 	}
@@ -281,9 +286,7 @@ func (s *Scheduler) awaitedDatabase(p app.Placement) string {
 			continue
 		}
 
-		serves := func(in app.Instance) bool {
-			return in.Accepting() && !s.specOf(app.Placement{App: name, Revision: in.Revision}).IsUpgrading()
-		}
+		serves := func(in app.Instance) bool { return in.Accepting() && !s.isUpgrading(name, in) }
 		if !slices.ContainsFunc(s.instances(name), serves) {
 			return name
 		}
@@ -319,4 +322,9 @@ func (s *Scheduler) downIndexes(a app.App) []int {
 		}
 	}
 	return down
+}
+
+// isUpgrading reports whether an instance of an app is a step in the change of a database, which accepts no clients. The caller holds s.mu.
+func (s *Scheduler) isUpgrading(name string, in app.Instance) bool {
+	return s.specOf(app.Placement{App: name, Revision: in.Revision}).IsUpgrading()
 }

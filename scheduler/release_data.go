@@ -1,9 +1,11 @@
 package scheduler
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"lattice/app"
@@ -111,15 +113,16 @@ func (s *Scheduler) restorePoint(u app.DataUse, release []app.DataUse, taken app
 		return nil
 	}
 
-	covered := func(apps []string) []string {
-		return slices.DeleteFunc(s.volumesWrittenBy(apps), func(id string) bool { return !slices.Contains(taken.Volumes, id) })
+	covered := func(apps []string) app.ReleaseSnapshot {
+		reached := slices.Concat(s.volumesWrittenBy(apps), apps)
+		return taken.Only(func(item string) bool { return item != u.App && slices.Contains(reached, item) })
 	}
 	needs := dependencies(u, release, s.apps)
-	ids := covered(append(needs, u.App))
-	if len(ids) == 0 || (len(covered(needs)) == 0 && !u.PreStart) {
+	part := covered(append(needs, u.App))
+	if len(part.Items()) == 0 || (len(covered(needs).Items()) == 0 && !u.PreStart) {
 		return nil
 	}
-	return &app.RestorePoint{Snapshot: app.ReleaseSnapshot{Name: taken.Name, Volumes: ids}, Revision: lastGoodRevision(s.apps[u.App])}
+	return &app.RestorePoint{Snapshot: part, Revision: lastGoodRevision(s.apps[u.App])}
 }
 
 // nextRestorePoint returns the RestorePoint of an app that changes from now to the revision a. An update outside a
@@ -160,9 +163,45 @@ func (s *Scheduler) atRestorePoint(ctx context.Context, a app.App) (app.App, err
 	return s.rolledBack(ctx, a, a.RestorePoint.Revision)
 }
 
-// ReturnToRestorePoint begins epochs for held volumes, and returns an app to the revision of its RestorePoint, which has this snapshot.
+// A DataRestore is the data that a rollback takes back with one write.
+type DataRestore struct {
+	ID     string             // of the rollback
+	Epochs []volumes.NewEpoch // for held volumes
+
+	// Databases have the data of these moments ready in a new volume. They switch to that once their RestoredBy is ID.
+	Databases map[string]time.Time
+}
+
+// String names the data, and says where it's back at.
+func (r DataRestore) String() string {
+	var parts []string
+	if len(r.Epochs) > 0 {
+		parts = append(parts, "its volumes and those of its dependencies are back at the snapshot "+r.Epochs[0].Base)
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.Databases)) {
+		parts = append(parts, name+" is back at "+r.Databases[name].Format(app.MomentLayout))
+	}
+	return strings.Join(parts, ", and ")
+}
+
+// addRestore adds the volumes and databases of r to c. clients are the apps that go back or are removed. The caller holds s.mu.
+func (s *Scheduler) addRestore(c *app.StoreChange, r DataRestore, clients []string) error {
+	for name := range r.Databases {
+		a, exists := s.apps[name]
+		if !exists {
+			return app.Conflict("the database %s was removed in the meantime: nothing was rolled back", name)
+		}
+
+		a.RestoredBy = r.ID
+		a.DelayedStart = app.DelayedStart{Clients: clients, Until: time.Now().UTC().Add(maxStopWait)}
+		c.PutApps = append(c.PutApps, a)
+	}
+	return s.volumes.AddEpochs(c, r.Epochs)
+}
+
+// ReturnToRestorePoint carries out r, and returns an app to the revision of its RestorePoint, which has this snapshot.
 // Both happen together or not at all. The error is app.ErrConflict if either has changed in the meantime.
-func (s *Scheduler) ReturnToRestorePoint(ctx context.Context, name, snapshot string, epochs []volumes.NewEpoch) (app.App, error) {
+func (s *Scheduler) ReturnToRestorePoint(ctx context.Context, name, snapshot string, r DataRestore) (app.App, error) {
 	return s.changeApp(name, func(now app.App) (a app.App, c app.StoreChange, err error) {
 		if now.RestorePoint == nil || now.RestorePoint.Snapshot.Name != snapshot {
 			return now, c, app.Conflict("%s was updated in the meantime: nothing was rolled back", name)
@@ -174,11 +213,10 @@ func (s *Scheduler) ReturnToRestorePoint(ctx context.Context, name, snapshot str
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		c.DeletePlacements = s.outdatedPlacements(a)
-		err = s.volumes.AddEpochs(&c, epochs)
-		return withRestoredData(a, epochs[0].Base), c, err
+		err = s.addRestore(&c, r, []string{name})
+		return withRestoredData(a, r.Epochs, r.Databases), c, err
 	}, func(before, after app.App) {
-		s.emitAppEvent(ctx, app.EventVolumeRolledBack, name, "its volumes and those of its dependencies are back at the snapshot %s, "+
-			"for revision %d", epochs[0].Base, after.Revision)
+		s.emitAppEvent(ctx, app.EventVolumeRolledBack, name, "%s, for revision %d", r, after.Revision)
 		if before.Revision != after.Revision {
 			s.emitRolloutStarted(ctx, after)
 		}
@@ -197,11 +235,20 @@ func (s *Scheduler) outdatedPlacements(a app.App) (ids []string) {
 	return ids
 }
 
-// withRestoredData returns a after its data was rolled back to the snapshot of a release. No instance waits any more.
-func withRestoredData(a app.App, snapshot string) app.App {
+// withRestoredData returns a after its data has gone back to before a release. No instance waits any more.
+func withRestoredData(a app.App, epochs []volumes.NewEpoch, databases map[string]time.Time) app.App {
+	snapshot := ""
+	if len(epochs) > 0 {
+		snapshot = epochs[0].Base
+	}
+
 	if a.RestorePoint != nil {
 		a.RestorePoint = new(*a.RestorePoint)
-		a.RestorePoint.Snapshot.Name = snapshot
+		a.RestorePoint.Snapshot.Name = cmp.Or(snapshot, a.RestorePoint.Snapshot.Name)
+		a.RestorePoint.Snapshot.Databases = databases
+		if len(epochs) == 0 {
+			a.RestorePoint.Snapshot.Volumes = nil
+		}
 		a.RestorePoint.Restored = true
 	}
 	if a.Rollout != nil {
@@ -211,37 +258,40 @@ func withRestoredData(a app.App, snapshot string) app.App {
 	return a
 }
 
-// RestoreRelease rolls held volumes back after apps have gone back to their earlier revisions, and ends the waits of the
-// apps that write to them. The same write sets their RestoredBy to the rollback's ID.
+// RestoreRelease carries out r after apps have gone back to their earlier revisions or were removed, and ends the waits of the
+// apps that write to its volumes. The same write sets their RestoredBy to the rollback's ID.
 // The error is app.ErrConflict if a volume has changed in the meantime.
-func (s *Scheduler) RestoreRelease(project, id string, apps []string, epochs []volumes.NewEpoch) error {
+func (s *Scheduler) RestoreRelease(project string, apps []string, r DataRestore) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
 
 	var c app.StoreChange
 	s.mu.Lock()
 	for name, a := range s.apps {
-		if app.ProjectOf(name) != project {
+		if _, isRestored := r.Databases[name]; isRestored || app.ProjectOf(name) != project {
 			continue
 		}
 
-		ids := s.volumesWrittenBy([]string{name})
+		items := s.volumesWrittenBy([]string{name})
 		if a.RestorePoint != nil && !a.GuardsData() {
-			ids = append(ids, a.RestorePoint.Snapshot.Volumes...)
+			items = append(items, a.RestorePoint.Snapshot.Items()...)
 		}
-		i := slices.IndexFunc(epochs, func(e volumes.NewEpoch) bool { return slices.Contains(ids, e.Volume.ID) })
-		if i < 0 && !slices.Contains(apps, name) {
+		epochs := slices.DeleteFunc(slices.Clone(r.Epochs), func(e volumes.NewEpoch) bool { return !slices.Contains(items, e.Volume.ID) })
+		databases := maps.Clone(r.Databases)
+		maps.DeleteFunc(databases, func(name string, _ time.Time) bool { return !slices.Contains(items, name) })
+		hasRestoredData := len(epochs)+len(databases) > 0
+		if !hasRestoredData && !slices.Contains(apps, name) {
 			continue
 		}
 
 		c.DeletePlacements = append(c.DeletePlacements, s.outdatedPlacements(a)...)
-		if i >= 0 {
-			a = withRestoredData(a, epochs[i].Base)
+		if hasRestoredData {
+			a = withRestoredData(a, epochs, databases)
 		}
-		a.RestoredBy = id
+		a.RestoredBy = r.ID
 		c.PutApps = append(c.PutApps, a)
 	}
-	err := s.volumes.AddEpochs(&c, epochs)
+	err := s.addRestore(&c, r, apps)
 	s.mu.Unlock()
 	if err != nil {
 		return err
@@ -251,10 +301,12 @@ func (s *Scheduler) RestoreRelease(project, id string, apps []string, epochs []v
 	return s.commit(c)
 }
 
-// How long DelayStarts has an effect.
+// How long an app.DelayedStart has an effect.
 const (
 	maxStartDelay  = 15 * time.Minute // in all, which leaves time for a failover
 	maxUnreadyWait = 2 * time.Minute  // for a dependency that runs, but doesn't get ready
+	maxStopWait    = 10 * time.Minute // for a client whose cell doesn't say that it has stopped
+	reconnectWait  = 30 * time.Second // for the cells to report to a new leader
 )
 
 // DelayStarts makes new instances of apps wait for the dependencies that a restore is about to restart. An old version
@@ -282,15 +334,36 @@ func (s *Scheduler) DelayStarts(apps ...string) error {
 
 // awaitedDependency returns an app that DelayStarts makes another wait for, or "". The caller holds s.mu.
 func (s *Scheduler) awaitedDependency(name string) string {
-	endsWait := func(in app.Instance) bool {
-		return in.Accepting() || (in.Up() && time.Since(in.Since) > maxUnreadyWait)
-	}
-
 	d := s.apps[name].DelayedStart
 	for _, other := range d.Needs {
+		endsWait := func(in app.Instance) bool {
+			hasStarted := in.Accepting() || (in.Up() && time.Since(in.Since) > maxUnreadyWait)
+			return hasStarted && !s.isUpgrading(other, in)
+		}
 		isExpected := s.apps[other].DesiredInstances() > 0 && time.Now().Before(d.Until)
 		if isExpected && !slices.ContainsFunc(s.instances(other), endsWait) {
 			return other
+		}
+	}
+	return ""
+}
+
+// awaitedClient returns an app whose later version has to stop before a restored database starts, or "". The caller holds s.mu.
+func (s *Scheduler) awaitedClient(database string) string {
+	d := s.apps[database].DelayedStart
+	if len(d.Clients) == 0 || !time.Now().Before(d.Until) {
+		return ""
+	}
+	if isOfEarlierTerm := d.Until.Add(-maxStopWait).Before(s.started); isOfEarlierTerm && time.Since(s.started) < reconnectWait {
+		return d.Clients[0] // the cells have yet to say what is still stopping
+	}
+
+	for _, client := range d.Clients {
+		for key, in := range s.index.reportedByApp[client] { // s.instances would ask what the client waits for, which is the database
+			isStopping := s.placements[key.id] == nil && !in.Stray && in.Task == nil
+			if isStopping && in.Revision != s.apps[client].Revision {
+				return client
+			}
 		}
 	}
 	return ""

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -37,14 +38,16 @@ Volumes with snapshots get one before each update. --restore-data undoes the las
 volumes back to that snapshot; what it replaces is kept as another one. If a failed update has changed such
 a volume, the old version waits until you choose --restore-data or --keep-data.
 If the update was part of a release, --restore-data also covers the services that the app depends on.
-If some of that data has no snapshot, nothing is rolled back until you name the part with --only.`,
+A database with point-in-time recovery needs no snapshot: it goes back to the moment before the release,
+and 'service rollback' returns to what it had.
+If some of that data can't go back, nothing is rolled back until you name the part with --only.`,
 		Example: st.Program + " rollback web\n" + st.Program + " rollback web 3\n" + st.Program + " rollback db --restore-data\n" +
 			st.Program + " rollback --project shop\n" + st.Program + " rollback --project shop 12",
 		Args: cmdutil.RangeArgs(0, 2, "APP and REVISION"),
 	}
 
 	w.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout)
-	cmd.Flags().BoolVar(&restore, "restore-data", false, "also roll its volumes back to their snapshots from before the last update")
+	cmd.Flags().BoolVar(&restore, "restore-data", false, "also roll its volumes and databases back to before the last update")
 	cmd.Flags().StringSliceVar(&only, "only", nil, "with --restore-data, only roll back the data of these `APPS` or volumes")
 	cmd.Flags().BoolVar(&keep, "keep-data", false, "after a failed update, start the old version on the changed data")
 	out := cmdutil.FormatFlag(cmd)
@@ -100,14 +103,8 @@ If some of that data has no snapshot, nothing is rolled back until you name the 
 			return fmt.Errorf("roll back %s: %w", args[0], err)
 		}
 
-		if len(only) > 0 {
-			st.Info("The data of %s is back at its snapshot, and all other data stays as it is. The replaced data is kept as another snapshot.",
-				strings.Join(only, ", "))
-		} else if restore && a.RestorePoint != nil {
-			st.Info("Its volumes and its dependencies' volumes are back at the snapshot %s. "+
-				"The replaced data is kept as another snapshot.", a.RestorePoint.Snapshot.Name)
-		} else if restore {
-			st.Info("Its volumes are back at the snapshot %s. The replaced data is kept as another snapshot.", a.Rollout.Data.Snapshot)
+		if restore {
+			printRestoredData(st, a, only)
 		} else if a.WritesData() && !a.Rollout.Data.Guarded {
 			st.Info("The data in its volumes isn't rolled back, and may have been changed by revision %d.", a.Rollout.From)
 		}
@@ -117,6 +114,29 @@ If some of that data has no snapshot, nothing is rolled back until you name the 
 		return awaitRollout(cmd.Context(), st, b, a, w, resultPrinter(st, *out))
 	}
 	return cmd
+}
+
+// printRestoredData says where the data of an app is back at.
+func printRestoredData(st *cmdutil.Streams, a app.App, only []string) {
+	const kept = "The replaced data is kept as another snapshot."
+
+	point := cmp.Or(a.RestorePoint, &app.RestorePoint{}).Snapshot
+	switch {
+	case len(point.Databases) > 0 && len(point.Volumes) == 0:
+	case len(only) > 0 && len(point.Databases) == 0:
+		st.Info("The data of %s is back at its snapshot. "+kept, strings.Join(only, ", "))
+	case a.RestorePoint != nil:
+		st.Info("Its volumes and its dependencies' volumes are back at the snapshot %s. "+kept, point.Name)
+	default:
+		st.Info("Its volumes are back at the snapshot %s. "+kept, a.Rollout.Data.Snapshot)
+	}
+
+	for _, line := range app.DescribeRewinds(point.Databases, time.Local) {
+		st.Info("%s", line)
+	}
+	if len(only) > 0 {
+		st.Info("All other data stays as it is.")
+	}
 }
 
 // releaseArgument reports whether the command is about a project, and returns the number of the release, or 0.

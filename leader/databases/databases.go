@@ -514,7 +514,7 @@ func (m *Manager) load(name string) (s service, err error) {
 			"deploy the new image with a new volume, and run 'ltc service import %[1]s FILE'", name)
 	}
 	if s.template, err = database.Find(rec.Template); err == nil {
-		s.record = rec.inStore(m.cfg.StoreID).following(s.template, s.status.App)
+		s.record = rec.inStore(m.cfg.StoreID).decided(s.status.App).following(s.template, s.status.App)
 	}
 	return s, err
 }

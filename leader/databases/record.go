@@ -40,6 +40,8 @@ type change struct {
 	StoreID string  `json:"store_id,omitempty"` // Config.StoreID when that began
 
 	Usual *startup `json:"usual,omitempty"` // set for a restore to a point in time, during which the app runs no server
+
+	Rollback string `json:"rollback,omitempty"` // the ID of a rollback that decides whether To is used; see record.decided
 }
 
 // A startup has the parts of an app that start, check and stop its server.

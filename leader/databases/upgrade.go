@@ -233,6 +233,9 @@ func (m *Manager) settle(ctx context.Context, name string, step func(string)) er
 	if m.volumesOf(name)[current.Volume].ID == "" { // the server would start on an empty one, and its dump would be deleted
 		return app.Conflict("volume %s no longer exists, so the database's other volumes are left as they are", current.Key(name))
 	}
+	if err := m.save(name, s.record); err != nil { // a rollback may have decided it; see record.decided
+		return err
+	}
 	if err := m.handOver(name, s.Change.From, current.Volume); err != nil {
 		return err
 	}

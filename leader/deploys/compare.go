@@ -91,8 +91,8 @@ func (r *Runner) PlanRollBack(
 	if req.RestoreData {
 		first := p.snapshots[0]
 		planned.Warnings = append(planned.Warnings, p.part.String(), fmt.Sprintf(
-			"The volumes go back to the snapshot from before release %d, which began %s ago. "+
-				"That undoes all later writes. The replaced data is kept as another snapshot.", first.Number, human.Age(time.Since(first.CreatedAt))))
+			"The data goes back to before release %d, which began %s ago. "+
+				"That undoes all later writes. The replaced data is kept.", first.Number, human.Age(time.Since(first.CreatedAt))))
 	}
 	return planned, nil
 }

@@ -131,13 +131,13 @@ func (r *Runner) withdrawFiles(l *runningRelease, name string) {
 func (r *Runner) adviseOnData(l *runningRelease) {
 	rec := l.record()
 	if rec.RestoredData {
-		l.printf("warning: the volumes stay rolled back: 'ltc volume snapshots --project %s' lists what they had as replaced", rec.Project)
+		l.printf("warning: the data stays rolled back: 'ltc volume kept --project %s' lists what was replaced", rec.Project)
 	}
 
 	needsRestore := slices.ContainsFunc(rec.Apps, func(name string) bool { return mayHaveMigrated(r.appNow(name), rec) })
 	if rec.Snapshot.Name != "" && needsRestore {
 		l.printf("A migration isn't undone. 'ltc rollback --project %s --restore-data' restores the data from before release %d, "+
-			"and keeps what was written since as a snapshot.", rec.Project, undoneWith(rec, r.recordsOf(rec.Project))[0].Number)
+			"and keeps what was written since.", rec.Project, undoneWith(rec, r.recordsOf(rec.Project))[0].Number)
 	}
 }
 
@@ -159,19 +159,16 @@ func undoneWith(last record, newestFirst []record) []record {
 	return []record{last}
 }
 
-// earliestSnapshots returns the snapshots of releases, each with only the volumes that no earlier one has. Unless only is nil,
-// other volumes are left out.
+// earliestSnapshots returns the snapshots of releases, each with only the items that no earlier one has. Unless only is nil,
+// other items are left out.
 func earliestSnapshots(oldestFirst []record, only []string) (all []app.ReleaseSnapshot) {
 	seen := map[string]bool{}
 	for _, rec := range oldestFirst {
-		s := app.ReleaseSnapshot{Name: rec.Snapshot.Name}
-		for _, id := range rec.Snapshot.Volumes {
-			if !seen[id] && (only == nil || slices.Contains(only, id)) {
-				seen[id] = true
-				s.Volumes = append(s.Volumes, id)
-			}
+		s := rec.Snapshot.Only(func(item string) bool { return !seen[item] && (only == nil || slices.Contains(only, item)) })
+		for _, item := range s.Items() {
+			seen[item] = true
 		}
-		if len(s.Volumes) > 0 {
+		if len(s.Items()) > 0 {
 			all = append(all, s)
 		}
 	}
@@ -188,7 +185,7 @@ func withoutLateSnapshots(target record, undone, chosen []record, volumesOf func
 		}
 	}
 
-	changedBy := map[string]int{} // the number of the first release that could change a volume, by its ID
+	changedBy := map[string]int{} // the number of the first release that could change an item of a snapshot
 	for _, rec := range undone {
 		isChosen := slices.ContainsFunc(chosen, func(other record) bool { return other.Number == rec.Number })
 		if !isChosen && (rec.State != app.ReleaseSucceeded || rec.Number <= lastRan) {
@@ -196,16 +193,17 @@ func withoutLateSnapshots(target record, undone, chosen []record, volumesOf func
 		}
 		for _, v := range volumesOf(rec.dataUsers()) {
 			isItsOwn := v.CreatedAt.After(rec.CreatedAt) && v.CreatedAt.Before(rec.EndedAt) // target has had no data there
-			if first, isKnown := changedBy[v.ID]; !isItsOwn && (!isKnown || rec.Number < first) {
-				changedBy[v.ID] = rec.Number
+			for _, item := range []string{v.ID, v.App} {
+				if first, isKnown := changedBy[item]; !isItsOwn && (!isKnown || rec.Number < first) {
+					changedBy[item] = rec.Number
+				}
 			}
 		}
 	}
 
 	inTime := slices.Clone(chosen)
 	for i, rec := range inTime {
-		isLate := func(id string) bool { return changedBy[id] != 0 && changedBy[id] < rec.Number }
-		inTime[i].Snapshot.Volumes = slices.DeleteFunc(slices.Clone(rec.Snapshot.Volumes), isLate)
+		inTime[i].Snapshot = rec.Snapshot.Only(func(item string) bool { return changedBy[item] == 0 || changedBy[item] >= rec.Number })
 	}
 	return earliestSnapshots(inTime, nil)
 }
@@ -223,7 +221,7 @@ func (r *Runner) SnapshotsToRestore(project string, s app.ReleaseSnapshot) []app
 	all := r.recordsOf(project)
 	for _, rec := range all {
 		if rec.Snapshot.Name == s.Name {
-			return earliestSnapshots(undoneWith(rec, all), s.Volumes)
+			return earliestSnapshots(undoneWith(rec, all), s.Items())
 		}
 	}
 	return []app.ReleaseSnapshot{s} // its release is no longer kept
@@ -323,16 +321,14 @@ func chooseSnapshots(target record, laterNewestFirst []record) (chosen []record,
 	return chosen, nil
 }
 
-// restoreData rolls the volumes back, together with the changes that goBack makes to the apps.
+// restoreData rolls the data back, together with the changes that goBack makes to the apps.
 func (r *Runner) restoreData(ctx context.Context, l *runningRelease, p rollback, goBack func() error) error {
-	all := p.part.Snapshots
-	err := r.cfg.Snapshots.RestoreRelease(ctx, l.record().Release, all, p.target.Members, goBack)
+	apps := slices.Concat(p.target.Members, p.surplus)
+	err := r.cfg.Snapshots.RestoreRelease(l.op.Delegate(ctx), l.record().Release, p.part.Snapshots, apps, goBack)
 	switch isStored := r.confirmRestore(l); {
 	case err == nil:
-		l.printf("The data in %s is back at %s. The replaced data is kept as another snapshot.",
-			strings.Join(p.part.GoesBack, ", "), describeSnapshots(all, p.snapshots))
-		if len(p.part.Stays) > 0 {
-			l.printf("warning: the data in %s stays as it is", strings.Join(p.part.Stays, ", "))
+		for _, line := range p.describeRestore() {
+			l.printf("%s", line)
 		}
 	case isStored && ctx.Err() == nil: // an undo would let the later version migrate the data again
 		l.printf("warning: %v", err)
@@ -342,11 +338,24 @@ func (r *Runner) restoreData(ctx context.Context, l *runningRelease, p rollback,
 	return r.saveLive(l)
 }
 
-// describeSnapshots names snapshots, with the releases before which they were taken.
+// describeRestore returns the lines that say which data has gone back.
+func (p rollback) describeRestore() (lines []string) {
+	if volumes := p.part.FromSnapshots(); len(volumes) > 0 {
+		lines = append(lines, fmt.Sprintf("The data in %s is back at %s. The replaced data is kept as another snapshot.",
+			strings.Join(volumes, ", "), describeSnapshots(p.part.Snapshots, p.snapshots)))
+	}
+	lines = append(lines, app.DescribeRewinds(app.DatabasesIn(p.part.Snapshots), time.UTC)...)
+	if len(p.part.Stays) > 0 {
+		lines = append(lines, fmt.Sprintf("warning: the data in %s stays as it is", strings.Join(p.part.Stays, ", ")))
+	}
+	return lines
+}
+
+// describeSnapshots names the snapshots of volumes, with the releases before which they were taken.
 func describeSnapshots(all []app.ReleaseSnapshot, releases []record) string {
 	var texts []string
 	for _, rec := range releases {
-		if slices.ContainsFunc(all, func(s app.ReleaseSnapshot) bool { return s.Name == rec.Snapshot.Name }) {
+		if slices.ContainsFunc(all, func(s app.ReleaseSnapshot) bool { return s.Name == rec.Snapshot.Name && len(s.Volumes) > 0 }) {
 			texts = append(texts, fmt.Sprintf("the snapshot %s from before release %d", rec.Snapshot.Name, rec.Number))
 		}
 	}

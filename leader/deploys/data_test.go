@@ -89,13 +89,31 @@ func TestAppAndProjectRestoreTheSameData(t *testing.T) {
 	}
 }
 
+func formatSnapshots(all []app.ReleaseSnapshot) string {
+	var texts []string
+	for _, s := range all {
+		texts = append(texts, fmt.Sprintf("{%s %v}", s.Name, s.Items()))
+	}
+	return fmt.Sprint(texts)
+}
+
+// snapshotOf returns a snapshot of volumes, which has a moment for the database pg if that is among the items.
+func snapshotOf(number int, items ...string) app.ReleaseSnapshot {
+	s := app.ReleaseSnapshot{Name: fmt.Sprint(number)}
+	s.Volumes = slices.DeleteFunc(slices.Clone(items), func(item string) bool { return item == "pg" })
+	if slices.Contains(items, "pg") {
+		s.Databases = map[string]time.Time{"pg": time.Unix(int64(number), 0)}
+	}
+	return s
+}
+
 func TestEarliestSnapshots(t *testing.T) {
 	all := make([]record, 3)
-	for i, volumes := range []string{"db", "db", "db files"} {
-		all[i].Snapshot = app.ReleaseSnapshot{Name: fmt.Sprint(i), Volumes: strings.Fields(volumes)}
+	for i, volumes := range []string{"db", "db pg", "db files pg"} {
+		all[i].Snapshot = snapshotOf(i, strings.Fields(volumes)...)
 	}
-	for want, only := range map[string][]string{"[{0 [db]} {2 [files]}]": nil, "[{2 [files]}]": {"files"}} {
-		if got := fmt.Sprint(earliestSnapshots(all, only)); got != want {
+	for want, only := range map[string][]string{"[{0 [db]} {1 [pg]} {2 [files]}]": nil, "[{2 [files]}]": {"files"}} {
+		if got := formatSnapshots(earliestSnapshots(all, only)); got != want {
 			t.Errorf("for %v: got %s, want %s", only, got, want)
 		}
 	}
@@ -108,15 +126,18 @@ func TestSnapshotsFromAfterAChangeAreLeftOut(t *testing.T) {
 		rec.CreatedAt = time.Unix(int64(100*number), 0)
 		rec.EndedAt = rec.CreatedAt.Add(time.Minute)
 		if len(snapshotted) > 0 {
-			rec.Snapshot = app.ReleaseSnapshot{Name: fmt.Sprint(number), Volumes: snapshotted}
+			rec.Snapshot = snapshotOf(number, snapshotted...)
 		}
 		return rec
 	}
 	volumesOf := func(apps []string) (all []app.VolumeStatus) {
 		for _, name := range apps {
-			for _, id := range map[string][]string{"web": {"uploads", "db"}, "mail": {"spool"}, "added": {"new"}}[name] {
+			for _, id := range map[string][]string{"web": {"uploads", "db"}, "mail": {"spool"}, "added": {"new"}, "api": {"wal"}}[name] {
 				v := app.VolumeStatus{}
 				v.ID = id
+				if id == "wal" {
+					v.App = "pg"
+				}
 				if id == "new" {
 					v.CreatedAt = time.Unix(230, 0)
 				}
@@ -133,6 +154,8 @@ func TestSnapshotsFromAfterAChangeAreLeftOut(t *testing.T) {
 	}{
 		"all from the start":     {[]record{release(2, "web", "uploads", "db"), release(3, "web", "uploads", "db")}, "[{2 [uploads db]}]"},
 		"one volume too late":    {[]record{release(2, "web", "uploads"), release(3, "web", "uploads", "db")}, "[{2 [uploads]}]"},
+		"a moment in time":       {[]record{release(2, "api", "pg"), release(3, "api", "pg")}, "[{2 [pg]}]"},
+		"a moment too late":      {[]record{release(2, "api"), release(3, "api", "pg")}, "[]"},
 		"all too late":           {[]record{release(2, "web"), release(3, "web", "uploads", "db")}, "[]"},
 		"another app's volume":   {[]record{release(2, "mail", "spool"), release(3, "web", "db")}, "[{2 [spool]} {3 [db]}]"},
 		"a volume that was new":  {[]record{release(2, "added"), release(3, "added", "new")}, "[{3 [new]}]"},
@@ -141,7 +164,7 @@ func TestSnapshotsFromAfterAChangeAreLeftOut(t *testing.T) {
 		target := release(1, "web")
 		slices.Reverse(c.undone)
 		chosen, err := chooseSnapshots(target, c.undone)
-		if got := fmt.Sprint(withoutLateSnapshots(target, c.undone, chosen, volumesOf)); err != nil || got != c.want {
+		if got := formatSnapshots(withoutLateSnapshots(target, c.undone, chosen, volumesOf)); err != nil || got != c.want {
 			t.Errorf("%s: got %s and %v, want %s", name, got, err, c.want)
 		}
 	}

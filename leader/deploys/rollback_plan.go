@@ -245,6 +245,8 @@ func (p *rollback) planApps(apps []app.App, later journal, read func(subject) st
 
 		switch {
 		case now.App != nil && len(appdiff.Diff(*now.App, want)) == 0:
+		case !app.DatabasesIn(p.part.Snapshots)[then.Name].IsZero():
+			p.notes = append(p.notes, then.Name+" keeps its image and settings, and only its data goes back.")
 		case now.App != nil && now.App.ApplySet != then.ApplySet:
 			p.notes = append(p.notes, then.Name+" stays as it is, because another source has deployed it since.")
 		case isJob && then.Compose:

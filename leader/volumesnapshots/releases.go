@@ -4,15 +4,18 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 
 	"lattice/app"
 	"lattice/app/sessions"
+	"lattice/operations"
+	"lattice/scheduler"
 	"lattice/scheduler/volumes"
 )
 
 // Releases knows which snapshots a restore goes back to; see deploys.Runner.
 type Releases interface {
-	// SnapshotsToRestore returns the snapshots that undo the release that has taken s, for the volumes of s.
+	// SnapshotsToRestore returns the snapshots that undo the release that has taken s, for the data of s.
 	SnapshotsToRestore(project string, s app.ReleaseSnapshot) []app.ReleaseSnapshot
 
 	// RecordRestore notes that a user has undone the release that has taken a snapshot.
@@ -28,23 +31,31 @@ type Releases interface {
 // SetReleases must be called before Run and RestoreData.
 func (k *Keeper) SetReleases(r Releases) { k.releases = r }
 
-// BeginRelease takes the snapshots before a release of a project, and calls Scheduler.BeginRelease. Volumes that can't
-// have a snapshot now, as on a cell that is down, are left out.
+// BeginRelease takes the snapshots before a release of a project, notes the moment for its databases, and calls
+// Scheduler.BeginRelease. Volumes that can't have a snapshot now, as on a cell that is down, are left out.
 func (k *Keeper) BeginRelease(
 	ctx context.Context, project string, uses []app.DataUse, unattended bool,
 ) (taken app.ReleaseSnapshot, end func(), err error) {
-	if group := k.releaseGroup(project, uses); len(group) > 0 {
+	group := k.releaseGroup(project, uses)
+	if len(group) > 0 {
 		unlock, err := k.lockAndLocate(ctx, group)
 		if err != nil {
 			return taken, nil, err
 		}
 		defer unlock()
+	}
 
+	taken.Databases = k.noteMoments(project, uses, group) // first, so that no row refers to a file that the snapshots lack
+	switch {
+	case len(group) > 0:
 		set, err := k.takeSet(ctx, group, app.SnapshotUpdate)
 		if err != nil {
 			return taken, nil, snapshotFailure(project, err)
 		}
-		taken = app.ReleaseSnapshot{Name: set.Name, Volumes: idsOf(group)}
+		taken.Name = set.Name
+		taken.Volumes = idsOf(group)
+	case len(taken.Databases) > 0:
+		taken.Name = k.sched.NewSnapshotName(app.SnapshotUpdate)
 	}
 
 	end, err = k.sched.BeginRelease(uses, taken, unattended)
@@ -76,9 +87,23 @@ func (k *Keeper) releaseGroup(project string, uses []app.DataUse) (group []app.S
 }
 
 // RestoreData returns an app to the revision before the last update, and its volumes to their snapshots from then. If
-// the update was part of a release, the volumes of the services that the app depends on go back, too. only is as for
+// the update was part of a release, the data of the services that the app depends on goes back, too. only is as for
 // app.ChooseRestorePart.
 func (k *Keeper) RestoreData(ctx context.Context, name string, only []string, may func(owner string) bool) (a app.App, err error) {
+	st, _ := k.sched.Status(name) // restoreData says if it's gone
+	if point := st.App.RestorePoint; point == nil || len(point.Snapshot.Databases) == 0 {
+		return k.restoreData(ctx, name, only, may)
+	}
+
+	spec := operations.Spec{Kind: app.OperationRestore, Projects: []string{app.ProjectOf(name)}, Subject: "the data of " + name}
+	err = k.ops.Run(ctx, spec, func(ctx context.Context) (err error) {
+		a, err = k.restoreData(ctx, name, only, may)
+		return err
+	})
+	return a, err
+}
+
+func (k *Keeper) restoreData(ctx context.Context, name string, only []string, may func(owner string) bool) (a app.App, err error) {
 	st, err := k.sched.Status(name)
 	if err != nil {
 		return a, err
@@ -104,11 +129,13 @@ func (k *Keeper) RestoreData(ctx context.Context, name string, only []string, ma
 	if err != nil {
 		return a, err
 	}
-	err = k.restore(ctx, project, part.Snapshots, []string{name}, func(epochs []volumes.NewEpoch) (err error) {
+	r := restoration{id: app.NewOperationID(), project: project, snapshots: part.Snapshots, apps: []string{name}}
+	r.step = operations.FromContext(ctx).SetStep
+	err = k.restore(ctx, r, func(data scheduler.DataRestore) (err error) {
 		if err := k.releases.TakeBackJobs(ctx, name, point.Snapshot.Name); err != nil { // or they would run again on the restored data
 			return err
 		}
-		if a, err = k.sched.ReturnToRestorePoint(ctx, name, point.Snapshot.Name, epochs); err != nil {
+		if a, err = k.sched.ReturnToRestorePoint(ctx, name, point.Snapshot.Name, data); err != nil {
 			return err
 		}
 		return k.releases.RecordRestore(project, point.Snapshot.Name)
@@ -148,11 +175,16 @@ func (k *Keeper) checkSameDatabases(a app.App) error {
 	return nil
 }
 
-// ChoosePart is app.ChooseRestorePart for the apps with these names, and those that they depend on.
+// ChoosePart is app.ChooseRestorePart for the apps with these names, and those that they depend on. It also fails if a database
+// in the part can no longer be restored to its moment.
 func (k *Keeper) ChoosePart(
 	names []string, all []app.ReleaseSnapshot, only []string, remedy func(part string) app.Remedy,
 ) (app.RestorePart, error) {
-	return app.ChooseRestorePart(k.withDependencies(names), k.volumes.List(), all, only, remedy)
+	part, err := app.ChooseRestorePart(k.withDependencies(names), k.volumes.List(), all, only, remedy)
+	if err != nil {
+		return part, err
+	}
+	return part, k.checkMoments(part, remedy)
 }
 
 // VolumesOf returns the volumes that the apps with these names mount, or reach through the apps that they depend on.
@@ -194,35 +226,49 @@ func (k *Keeper) volumesOf(s app.ReleaseSnapshot) (group []app.StoredVolume, err
 	return group, nil
 }
 
-// RestoreRelease rolls volumes back for the rollback d, all or nothing. It calls goBack, which returns apps to their earlier
-// revisions, while nothing uses the volumes. After an error, the apps' RestoredBy tells whether the volumes go back all the same.
+// RestoreRelease rolls data back for the rollback d, all or nothing, as a part of the operation of ctx. It calls goBack, which returns
+// apps to their earlier revisions or removes them, while nothing uses the data. After an error, the apps' RestoredBy tells whether the
+// data goes back all the same.
 func (k *Keeper) RestoreRelease(ctx context.Context, d app.Release, all []app.ReleaseSnapshot, apps []string, goBack func() error) error {
-	return k.restore(ctx, d.Project, all, apps, func(epochs []volumes.NewEpoch) error {
-		if err := k.volumes.CheckEpochs(epochs); err != nil { // a failover may be what has ended the wait for the volumes
+	release := operations.FromContext(ctx)
+	r := restoration{id: d.ID, project: d.Project, snapshots: all, apps: apps, step: func(text string) { release.Printf("%s.", text) }}
+	commit := func(data scheduler.DataRestore) error {
+		if err := k.volumes.CheckEpochs(data.Epochs); err != nil { // a failover may be what has ended the wait for the volumes
 			return fmt.Errorf("nothing was rolled back: %w", err)
 		}
 		if err := goBack(); err != nil {
 			return err
 		}
-		if err := k.sched.RestoreRelease(d.Project, d.ID, apps, epochs); err != nil {
+		if err := k.sched.RestoreRelease(d.Project, apps, data); err != nil {
 			return err
 		}
 
-		for _, e := range epochs {
+		for _, e := range data.Epochs {
 			k.emitEach(ctx, app.EventVolumeRolledBack, []app.StoredVolume{e.Volume}, "was rolled back to the snapshot "+e.Base)
 		}
 		return nil
-	})
+	}
+
+	spec := operations.Spec{Kind: app.OperationRestore, Projects: []string{d.Project}, Subject: d.Project, Unrecorded: true}
+	spec.Print = func(line string) { release.Printf("%s", line) }
+	return k.ops.Run(ctx, spec, func(ctx context.Context) error { return k.restore(ctx, r, commit) })
 }
 
-// restore stops the users of the snapshots' volumes, calls commit with the epochs that roll these back, and waits for the cells.
-// No volume may be in two of the snapshots. New instances of apps wait for their dependencies.
-func (k *Keeper) restore(
-	ctx context.Context, project string, all []app.ReleaseSnapshot, apps []string, commit func([]volumes.NewEpoch) error,
-) error {
+// A restoration is the work of a rollback on the data.
+type restoration struct {
+	id        string // see scheduler.DataRestore
+	project   string
+	snapshots []app.ReleaseSnapshot // no volume or database is in two of them
+	apps      []string              // their new instances wait for their dependencies
+	step      func(string)
+}
+
+// restore gets the data of the databases ready, stops the users of the snapshots' volumes, calls commit with what rolls both back, and
+// waits for the cells.
+func (k *Keeper) restore(ctx context.Context, r restoration, commit func(scheduler.DataRestore) error) error {
 	var group []app.StoredVolume
 	bases := map[string]string{} // by volume ID
-	for _, s := range all {
+	for _, s := range r.snapshots {
 		k.awaitArrival(ctx, s.Volumes)
 		found, err := k.volumesOf(s)
 		if err != nil {
@@ -235,33 +281,38 @@ func (k *Keeper) restore(
 		}
 	}
 
+	data := scheduler.DataRestore{ID: r.id, Databases: app.DatabasesIn(r.snapshots)}
+	if len(group)+len(data.Databases) == 0 {
+		return app.Invalid("the volumes that had the snapshots were deleted or replaced: leave out --restore-data")
+	}
+
 	unlock, err := k.lockAndLocate(ctx, group)
 	if err != nil {
 		return err
 	}
+	unlock = sync.OnceFunc(unlock)
 	defer unlock()
 
-	epochs, err := k.confirmBases(ctx, project, group, bases)
-	if err != nil {
+	if data.Epochs, err = k.confirmBases(ctx, r.project, group, bases); err != nil {
 		return err
 	}
-	if err := k.sched.DelayStarts(apps...); err != nil {
-		return err
-	}
-	if err := k.whileHeld(ctx, group, func() error { return commit(epochs) }); err != nil {
-		return err
-	}
-	return k.awaitRollback(ctx, group)
+	return k.databases.RewindTogether(ctx, r.id, data.Databases, r.step, func() error {
+		defer unlock() // the databases end with a backup of the project
+
+		if err := k.sched.DelayStarts(r.apps...); err != nil {
+			return err
+		}
+		if err := k.whileHeld(ctx, group, func() error { return commit(data) }); err != nil {
+			return err
+		}
+		return k.awaitRollback(ctx, group)
+	})
 }
 
 // confirmBases returns the epochs that roll locked volumes back to bases, once their cells have confirmed the snapshots.
 func (k *Keeper) confirmBases(
 	ctx context.Context, project string, group []app.StoredVolume, bases map[string]string,
 ) (epochs []volumes.NewEpoch, err error) {
-	if len(group) == 0 {
-		return nil, app.Invalid("the volumes that had the snapshots were deleted or replaced: leave out --restore-data")
-	}
-
 	for i, v := range group {
 		base := app.Snapshot{Name: bases[v.ID]}
 		have, err := k.order(ctx, group[i:i+1], sessions.SnapshotOrder{Action: sessions.FindSnapshot, Snapshot: base})

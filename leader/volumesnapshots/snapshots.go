@@ -35,7 +35,8 @@ type Keeper struct {
 	emit    func(app.Event)
 	log     *slog.Logger
 
-	releases Releases
+	releases  Releases
+	databases Databases
 }
 
 // New returns a Keeper that reaches cells through broker.

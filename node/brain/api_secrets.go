@@ -88,6 +88,7 @@ func (l *leader) openServices() (err error) {
 		return err
 	}
 	l.sched.Volumes().SetDatabases(l.databases)
+	l.snapshots.SetDatabases(l.databases)
 	return nil
 }
 

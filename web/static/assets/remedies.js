@@ -45,7 +45,7 @@ const updateImage = (name, image) =>
 const restoreData = (name) =>
   action(
     'Roll back with the data',
-    `The volumes of ${name} go back to the snapshot from before the update, without what was written since.`,
+    `The data of ${name} goes back to before the update, without what was written since.`,
     post(app(name) + '/rollback', { data: 'restore', if_waiting: true }),
     { danger: true },
   );
@@ -53,7 +53,7 @@ const restoreData = (name) =>
 const restorePart = (name, part) =>
   action(
     'Roll back that part',
-    `Only ${part} goes back to the snapshot from before the update, without what was written since.`,
+    `Only ${part} goes back to before the update, without what was written since.`,
     post(app(name) + '/rollback', { data: 'restore', only: part.split(',') }),
     { danger: true },
   );

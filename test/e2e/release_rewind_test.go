@@ -1,0 +1,54 @@
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"lattice/test/tier"
+)
+
+const migratingProject = `name: postgres
+services:
+  migrate:
+    image: postgres:18
+    tmpfs: [/var/lib/postgresql/data]
+    entrypoint: [sh, -c, 'psql "$$DATABASE_URL" -v ON_ERROR_STOP=1 -c "$$FIRST" -c "$$SECOND"']
+    environment: ["DATABASE_URL=${DATABASE_URL}", "FIRST=${FIRST:-SELECT 1}", "SECOND=${SECOND:-SELECT 1}"]
+  web:
+    image: postgres:18
+    entrypoint: [sleep, "9999"]
+    init: true
+    tmpfs: [/var/lib/postgresql/data]
+    environment: ["DATABASE_URL=${DATABASE_URL}", "VERSION=${FIRST:-}"]
+    depends_on: {migrate: {condition: service_completed_successfully}}
+`
+
+func TestRollbackUndoesAMigrationOfADefaultDatabase(t *testing.T) {
+	tier.Long(t, "data")
+	t.Parallel()
+	a := newLab(t, "a").host("a")
+	a.up()
+	u := newRewinder(t, a)
+	if err := os.WriteFile(filepath.Join(u.folder, "compose.yaml"), []byte(migratingProject), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	u.create()
+	u.sh("ltc service bind web db; ltc service bind migrate db; ltc compose up -d")
+
+	u.add("db", "one")
+	u.isRefused("FIRST='DELETE FROM words' SECOND=nonsense ltc compose up -d 2>&1", "ltc rollback --project postgres --restore-data")
+	u.expectIn("db", "")
+	has(t, u.sh("ltc rollback --project postgres --restore-data 2>&1"), "db.postgres has its data as of", "ltc service rollback db.postgres")
+	u.expect("one")
+
+	u.awaitWindow()
+	u.add("db", "two")
+	u.sh(`FIRST="UPDATE words SET word = 'lost'" ltc compose up -d`)
+	u.expect("lost lost")
+	has(t, u.sh("ltc rollback web --restore-data 2>&1"), "db.postgres has its data as of")
+	u.expect("one two")
+
+	u.sh("ltc service rollback db --yes")
+	u.expect("lost lost")
+}
