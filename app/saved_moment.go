@@ -94,6 +94,13 @@ func ChooseSnapshot(volumes []VolumeStatus, until time.Time) (SavedMoment, error
 	return chooseSavedMoment("snapshot", volumes, all, until)
 }
 
+// NewerSnapshot decides between the snapshots of volumes and their backups from backupAt, which is zero if they have none. It returns
+// their newest snapshot up to a time, if all have that and it's newer than the backups. Otherwise the backups are the better choice.
+func NewerSnapshot(volumes []VolumeStatus, backupAt, until time.Time) (snapshot SavedMoment, isBetter bool) {
+	snapshot, err := ChooseSnapshot(volumes, until)
+	return snapshot, err == nil && len(snapshot.Without) == 0 && snapshot.At.After(backupAt)
+}
+
 // A savedState is a backup or a snapshot. Those that were taken together have the same moment.
 type savedState struct {
 	volume VolumeKey

@@ -68,3 +68,31 @@ func TestChooseSnapshot(t *testing.T) {
 		}
 	}
 }
+
+func TestNewerSnapshot(t *testing.T) {
+	volume := func(name string, seconds ...int64) VolumeStatus {
+		v := VolumeStatus{Image: &VolumeImage{}}
+		v.VolumeKey = VolumeKey{Name: name, Project: DefaultProject}
+		for _, s := range seconds {
+			v.Image.Snapshots = append(v.Image.Snapshots, Snapshot{Name: fmt.Sprint(s), Kind: SnapshotManual, At: time.Unix(s, 0)})
+		}
+		return v
+	}
+
+	for name, tt := range map[string]struct {
+		volumes  []VolumeStatus
+		backupAt time.Time
+		want     string // empty: the backup
+	}{
+		"no backup":             {[]VolumeStatus{volume("a", 2, 4, 6)}, time.Time{}, "4"},
+		"an older backup":       {[]VolumeStatus{volume("a", 4)}, time.Unix(3, 0), "4"},
+		"a newer backup":        {[]VolumeStatus{volume("a", 2, 6)}, time.Unix(3, 0), ""},
+		"only later snapshots":  {[]VolumeStatus{volume("a", 6)}, time.Time{}, ""},
+		"a volume without them": {[]VolumeStatus{volume("a", 4), volume("b")}, time.Unix(3, 0), ""},
+	} {
+		snapshot, isBetter := NewerSnapshot(tt.volumes, tt.backupAt, time.Unix(5, 0))
+		if isBetter != (tt.want != "") || (isBetter && snapshot.Name != tt.want) {
+			t.Errorf("%s: got %s, %t, want %q", name, snapshot.Name, isBetter, tt.want)
+		}
+	}
+}

@@ -13,6 +13,7 @@ import (
 	"lattice/api/client"
 	"lattice/app"
 	"lattice/app/human"
+	"lattice/cli/cluster"
 	"lattice/cli/cmdutil"
 )
 
@@ -23,7 +24,9 @@ func newServiceRestore(st *cmdutil.Streams) *cobra.Command {
 		Short:   "Get a database back as it was at a point in time",
 		Long: `Get PostgreSQL back as it was at any second that 'service show' lists. With --as, the result is a
 second database, and the first one isn't touched. Otherwise the database itself goes back, after
-asking. Its apps can't connect meanwhile, and its current data is kept for 'service rollback'.` + cmdutil.AtHelp,
+asking. Its apps can't connect meanwhile, and its current data is kept for 'service rollback'.
+
+A database without point-in-time recovery goes back to its newest snapshot or backup up to then.` + cmdutil.AtHelp,
 		Example: st.Program + " service restore db --at 14:01 --as rescue\n" + st.Program + ` service restore db --at "10m ago"`,
 		Args:    cmdutil.RangeArgs(1, 1, "SERVICE"),
 	}
@@ -47,6 +50,9 @@ asking. Its apps can't connect meanwhile, and its current data is kept for 'serv
 		if short, project := app.SplitName(r.As); project == app.ProjectOf(name) {
 			r.As = short
 		}
+		if s.Server != nil && s.Server.Recovery == nil {
+			return restoreSavedData(ctx, st, c, s, r, *yes, *out)
+		}
 		if recovery := cmp.Or(s.Server, &app.Database{}).Recovery; recovery != nil && r.As == "" && !*yes {
 			if err := recovery.CheckMoment(name, r.At); err != nil {
 				return err
@@ -59,6 +65,34 @@ asking. Its apps can't connect meanwhile, and its current data is kept for 'serv
 		return restoreDatabase(ctx, st, c, name, r, *out)
 	})
 	return cmd
+}
+
+// restoreSavedData restores a database that has no point-in-time recovery.
+func restoreSavedData(
+	ctx context.Context, st *cmdutil.Streams, c *client.Client, s app.Service, r api.DatabaseRestore, yes bool, out cmdutil.Format,
+) error {
+	if r.As != "" {
+		return &cmdutil.Failure{
+			Code: cmdutil.ExitCommand,
+			Err:  fmt.Errorf("--as needs point-in-time recovery, which %s doesn't have", s.Name),
+			Hint: fmt.Sprintf("'%s fork add %s %s --at %s' opens the newest snapshot or backup up to then in a copy of the project",
+				st.Program, app.ProjectOf(s.Name), r.As, r.At.Format(app.MomentLayout)),
+		}
+	}
+	if out == cmdutil.AsTable {
+		return cluster.RestoreSavedDatabase(ctx, st, c, s, r.At, yes)
+	}
+
+	aside := *st
+	aside.Out = st.InfoOutput()
+	if err := cluster.RestoreSavedDatabase(ctx, &aside, c, s, r.At, yes); err != nil {
+		return err
+	}
+	s, err := findService(ctx, c, s.Name)
+	if err != nil {
+		return err
+	}
+	return out.Encode(st.Out, s.Server)
 }
 
 func restoreDatabase(

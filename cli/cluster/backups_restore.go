@@ -21,6 +21,7 @@ import (
 func newVolumesRestore(st *cmdutil.Streams) *cobra.Command {
 	var r api.VolumeRestoreRequest
 	var force, undo bool
+	var at time.Time
 	cmd := &cobra.Command{
 		Use:   "restore [VOLUME… WHEN | BACKUP…]",
 		Short: "Restore volumes from backups",
@@ -40,6 +41,7 @@ With --lost, restore the newest backup of each volume that is LOST or whose cell
 remaining cells. If such a volume turns up again, it's kept as a SPARE.` + volumeArgumentHelp + whenHelp,
 		Example: st.Program + " volume restore db latest\n" +
 			st.Program + " volume restore --project shop '2026-12-24 14:30'\n" +
+			st.Program + " volume restore db --at 14:01\n" +
 			st.Program + " volume restore db.data.0.20261224t033000000z\n" +
 			st.Program + " volume restore db.data.0.20261224t033000000z --as copy/data/0 --cell cell-2\n" +
 			st.Program + " volume restore --lost\n" +
@@ -47,6 +49,7 @@ remaining cells. If such a volume turns up again, it's kept as a SPARE.` + volum
 	}
 
 	cmd.Flags().StringVar(&r.Volume, "as", "", "restore to `VOLUME`: APP/NAME/INDEX or NAME.PROJECT")
+	cmdutil.AtFlag(cmd, &at, "restore the newest backups up to `TIME`, in place of WHEN")
 	cmd.Flags().StringVar(&r.Cell, "cell", "", "put it on this `CELL` (default: the volume's current or last cell)")
 	cmd.Flags().BoolVar(&r.OnlyLost, "lost", false, "restore all volumes that are lost")
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "don't ask before replacing a volume")
@@ -59,15 +62,25 @@ remaining cells. If such a volume turns up again, it's kept as a SPARE.` + volum
 		if len(names) > 0 {
 			until, byTime = cmdutil.ParseUntil(names[len(names)-1], time.Now())
 		}
+		if !at.IsZero() && (byTime || undo || r.OnlyLost) {
+			return cmdutil.UsageError(cmd, "--at can't be combined with another time, --undo or --lost")
+		}
+
+		subjects := names
+		if byTime {
+			subjects = names[:len(names)-1]
+		} else if !at.IsZero() {
+			until, byTime = at, true
+		}
 
 		switch {
 		case undo && (len(names) == 0 || r.Volume != "" || r.Cell != "" || r.OnlyLost || r.DeleteCurrent):
 			return cmdutil.UsageError(cmd, "--undo needs the names of the replaced volumes, and no other options")
 		case undo:
 			return undoRestore(cmd.Context(), st, names)
-		case r.OnlyLost == (len(names) > 0):
+		case r.OnlyLost == (len(names) > 0 || byTime):
 			return cmdutil.UsageError(cmd, "restore needs either a VOLUME and a time such as latest, or a BACKUP, or --lost")
-		case byTime && len(names) == 1 && st.Project == "":
+		case byTime && len(subjects) == 0 && st.Project == "":
 			return cmdutil.UsageError(cmd, "name a VOLUME or an app before the time, or use --project")
 		}
 
@@ -91,7 +104,7 @@ remaining cells. If such a volume turns up again, it's kept as a SPARE.` + volum
 		}
 
 		if byTime {
-			if names, err = backupsAt(st, names[:len(names)-1], until, volumes, backups); err != nil {
+			if names, err = backupsAt(ctx, st, c, subjects, until, volumes, backups); err != nil {
 				return err
 			}
 		}

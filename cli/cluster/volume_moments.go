@@ -2,11 +2,13 @@ package cluster
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"lattice/api/client"
 	"lattice/app"
 	"lattice/cli/cmdutil"
 )
@@ -15,12 +17,14 @@ import (
 const whenHelp = `
 
 WHEN is "latest", a local time such as 14:30, 2026-12-24 or "2026-12-24 14:30", or how long ago, such
-as 2h or 3d. It stands for the newest moment up to then that the volumes have in common.`
+as 2h or 3d. It stands for the newest moment up to then that the volumes have in common.
+--at TIME does the same, but stops at the start of the minute or day, as in 'service restore'.` + cmdutil.AtHelp
 
 // backupsAt returns the names of the backups that take volumes or apps back to a time, and prints the choice. Without names, it
 // covers the project.
 func backupsAt(
-	st *cmdutil.Streams, names []string, until time.Time, volumes []app.VolumeStatus, backups []app.VolumeBackup,
+	ctx context.Context, st *cmdutil.Streams, c *client.Client, names []string, until time.Time, volumes []app.VolumeStatus,
+	backups []app.VolumeBackup,
 ) (chosen []string, err error) {
 	for _, b := range backups {
 		if b.Problem != "" {
@@ -33,6 +37,7 @@ func backupsAt(
 		return nil, err
 	}
 
+	suggestExactRestore(ctx, st, c, volumes, until)
 	point, backups, err := app.ChooseBackups(volumes, candidates, until)
 	if err != nil {
 		return nil, &cmdutil.Failure{
@@ -159,6 +164,26 @@ func snapshotAt(st *cmdutil.Streams, volumes []app.VolumeStatus, until time.Time
 		err = st.ConfirmEffect("roll back to the snapshot "+point.Name, "")
 	}
 	return point.Name, err
+}
+
+// suggestExactRestore names the databases among the owners of volumes that can be restored to the very second.
+func suggestExactRestore(ctx context.Context, st *cmdutil.Streams, c *client.Client, volumes []app.VolumeStatus, until time.Time) {
+	if until.IsZero() {
+		return
+	}
+
+	at := until.Truncate(time.Second)
+	if now := time.Now().Truncate(time.Second); at.After(now) { // the end of this minute or day
+		at = now
+	}
+	services, _ := c.Services(ctx) // it's only advice
+	for _, s := range services {
+		isChosen := slices.ContainsFunc(volumes, func(v app.VolumeStatus) bool { return v.App == s.Name })
+		if isChosen && s.Server != nil && s.Server.Recovery != nil && s.Server.Recovery.Windows.Contains(at) {
+			st.Warn("%s has point-in-time recovery: '%s service restore %[1]s --at %[3]s' restores it to that very second",
+				s.Name, st.Program, at.Format(app.MomentLayout))
+		}
+	}
 }
 
 func printSavedMoment(st *cmdutil.Streams, noun string, p app.SavedMoment) {

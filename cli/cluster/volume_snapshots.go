@@ -173,10 +173,18 @@ that hadn't reached a copy before a failover.` + volumeArgumentHelp,
 	return cmd
 }
 
-// splitSnapshotArgs looks up the snapshot named by the last argument in each volume named by the other arguments.
-func splitSnapshotArgs(st *cmdutil.Streams, cmd *cobra.Command, args []string) (c *client.Client, found []listedSnapshot, err error) {
-	names := args[:len(args)-1]
-	name := args[len(args)-1]
+// splitSnapshotArgs looks up the snapshot named by the last argument in each volume named by the other arguments. Unless at is zero, all
+// arguments are volumes, and it's their newest snapshot up to then.
+func splitSnapshotArgs(
+	st *cmdutil.Streams, cmd *cobra.Command, args []string, at time.Time,
+) (c *client.Client, found []listedSnapshot, err error) {
+	names, name := args, ""
+	if at.IsZero() && len(args) > 0 {
+		names, name = args[:len(args)-1], args[len(args)-1]
+	}
+	if at.IsZero() && name == "" {
+		return nil, nil, cmdutil.UsageError(cmd, "missing a VOLUME and a SNAPSHOT")
+	}
 	if len(names) == 0 && st.Project == "" {
 		return nil, nil, cmdutil.UsageError(cmd, "%s needs a VOLUME, or --project, and a SNAPSHOT", cmd.Name())
 	}
@@ -190,7 +198,9 @@ func splitSnapshotArgs(st *cmdutil.Streams, cmd *cobra.Command, args []string) (
 	if isRollback && len(names) == 0 {
 		chosen = slices.DeleteFunc(chosen, func(v app.VolumeStatus) bool { return !v.IsCurrent() })
 	}
-	if until, byTime := cmdutil.ParseUntil(name, time.Now()); byTime && isRollback {
+	if until, byTime := cmdutil.ParseUntil(name, time.Now()); isRollback && (byTime || !at.IsZero()) {
+		until = cmp.Or(at, until)
+		suggestExactRestore(cmd.Context(), st, c, chosen, until)
 		if name, err = snapshotAt(st, chosen, until); err != nil {
 			return nil, nil, err
 		}
@@ -233,7 +243,7 @@ func newVolumesSnapshotsRemove(st *cmdutil.Streams) *cobra.Command {
 
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "don't ask before deleting a stranded snapshot")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		c, found, err := splitSnapshotArgs(st, cmd, args)
+		c, found, err := splitSnapshotArgs(st, cmd, args, time.Time{})
 		if err != nil {
 			return err
 		}
@@ -256,6 +266,7 @@ func newVolumesSnapshotsRemove(st *cmdutil.Streams) *cobra.Command {
 
 func newVolumesRollback(st *cmdutil.Streams) *cobra.Command {
 	var r api.SnapshotCloneRequest
+	var at time.Time
 	cmd := &cobra.Command{
 		Use:   "rollback [VOLUME…] SNAPSHOT|WHEN",
 		Short: "Roll volumes back to a snapshot, or open it as a new volume",
@@ -267,15 +278,17 @@ Nothing is lost: their current data is kept as a snapshot of the kind "replaced"
 With --as, nothing is rolled back. The snapshot becomes a new volume instead, which an app of that name or
 project can mount. That also works for stranded snapshots.` + volumeArgumentHelp + whenHelp,
 		Example: st.Program + " volume rollback db latest\n" + st.Program + " volume rollback --project shop 2h\n" +
+			st.Program + " volume rollback db --at 14:01\n" +
 			st.Program + " volume rollback db 20261224t033000000z-manual\n" +
 			st.Program + " volume rollback db/data/0 20261224t033000000z-manual --as copy/data/0",
-		Args: cmdutil.RangeArgs(1, -1, "a VOLUME and a SNAPSHOT"),
+		Args: cobra.ArbitraryArgs,
 	}
 
+	cmdutil.AtFlag(cmd, &at, "use the newest snapshot up to `TIME`, in place of SNAPSHOT or WHEN")
 	cmd.Flags().StringVar(&r.Volume, "as", "", "open the snapshot as the new `VOLUME`: APP/NAME/INDEX or NAME.PROJECT")
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		c, found, err := splitSnapshotArgs(st, cmd, args)
+		c, found, err := splitSnapshotArgs(st, cmd, args, at)
 		if err != nil {
 			return err
 		}

@@ -68,12 +68,15 @@ remove it with '` + st.Program + ` brain remove', and let it join again.`,
 
 	r := &restoreCmd{st: st, settings: pflag.NewFlagSet("", pflag.ContinueOnError)}
 	r.register(cmd.Flags())
+	cmdutil.AtFlag(cmd, &r.At, "from a LOCATION, restore the newest backups up to `TIME`, such as \"2026-12-24 14:01\"")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		info, _ := os.Stat(args[0])
 		isLocation := strings.Contains(args[0], "://") || (info != nil && info.IsDir())
 		switch {
-		case !isLocation && (r.CellsLost || r.install || r.Backup != "" || len(r.upFlags()) > 0):
+		case !isLocation && (r.CellsLost || r.install || r.Backup != "" || !r.At.IsZero() || len(r.upFlags()) > 0):
 			return cmdutil.UsageError(cmd, "%s is not a LOCATION of backups, and the flags are only for one", args[0])
+		case r.Backup != "" && !r.At.IsZero():
+			return cmdutil.UsageError(cmd, "choose either --backup or --at")
 		case r.BrainOnly && (r.CellsLost || r.install):
 			return cmdutil.UsageError(cmd, "--brain-only can't be combined with --cells-lost or --install")
 		case r.install && r.node.file != "":

@@ -121,9 +121,7 @@ func (j *forkJob) chooseMoment(ctx context.Context, at time.Time) error {
 	taken, kind := fork.CommonMoment(f.Parent, sources, upTo(at, backups)), "backup"
 
 	own := slices.DeleteFunc(j.vc.volumes.List(), func(v app.VolumeStatus) bool { return !slices.Contains(ids, v.ID) })
-	snapshot, err := app.ChooseSnapshot(own, at)
-	isComplete := err == nil && len(snapshot.Without) == 0 && !slices.Contains(ids, "")
-	if isComplete && snapshot.At.After(taken) {
+	if snapshot, isBetter := app.NewerSnapshot(own, taken, at); isBetter && !slices.Contains(ids, "") {
 		taken, kind = snapshot.At, "snapshot"
 		f.Source = app.ForkSource{Snapshot: snapshot.Name}
 	}

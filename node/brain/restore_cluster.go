@@ -34,6 +34,8 @@ type ClusterRestore struct {
 	Passphrase string
 	Backup     string // the name of a backup of the cluster's state; empty: the newest
 
+	At time.Time // unless zero, no later backup of the state or of any data is used
+
 	Replace   bool // move an existing brain aside
 	BrainOnly bool // the cells will come back
 	CellsLost bool // don't look for cells that have survived
@@ -52,7 +54,7 @@ type RestoredCluster struct {
 	until time.Time // zero: the newest backups are wanted
 }
 
-// Usable removes the backups that are newer than a state that the user has chosen, and returns the rest.
+// Usable removes the backups that are newer than a state or a time that the user has chosen, and returns the rest.
 func (c RestoredCluster) Usable(all []app.VolumeBackup) []app.VolumeBackup {
 	return slices.DeleteFunc(all, func(b app.VolumeBackup) bool { return !c.until.IsZero() && b.At.After(c.until) })
 }
@@ -83,7 +85,8 @@ func (r ClusterRestore) Run(ctx context.Context) (done RestoredCluster, err erro
 		return r.relocate(ctx, s, st, repositories, &done)
 	}
 
-	err = repositories.ReadState(ctx, r.Backup, func(b app.VolumeBackup, content io.Reader) (err error) {
+	done.until = r.At
+	err = repositories.ReadState(ctx, r.Backup, r.At, func(b app.VolumeBackup, content io.Reader) (err error) {
 		if r.Backup != "" {
 			done.until = b.At
 		}

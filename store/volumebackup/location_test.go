@@ -187,7 +187,7 @@ func TestThePassphraseCanBeChanged(t *testing.T) {
 	if must(s.opens(ctx, s.repository(""), "", passphrase))(t) {
 		t.Error("the old passphrase still opens the backups")
 	}
-	must(0, must(OpenWithoutBrain(first, newPassphrase))(t).ReadState(ctx, "", func(_ app.VolumeBackup, r io.Reader) error {
+	must(0, must(OpenWithoutBrain(first, newPassphrase))(t).ReadState(ctx, "", time.Time{}, func(_ app.VolumeBackup, r io.Reader) error {
 		got, err := io.ReadAll(r)
 		if !bytes.Equal(got, content) {
 			t.Errorf("got %d other bytes", len(got))

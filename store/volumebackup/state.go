@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"lattice/app"
 	"lattice/internal/restic"
@@ -67,15 +68,20 @@ func (s *Store) WithRepository(ctx context.Context, project string, use func(res
 	return a.Explain(use(restic.Repository{Handler: a, Password: a.Password}))
 }
 
-// ReadState calls use with the named backup of the cluster's state, or with the newest backup if name is empty.
-// If the backup is damaged, reading fails before the end.
-func (s *Store) ReadState(ctx context.Context, name string, use func(app.VolumeBackup, io.Reader) error) error {
+// ReadState calls use with the named backup of the cluster's state, or with the newest backup if name is empty. Backups from after
+// until don't count, unless that is zero. If the backup is damaged, reading fails before the end.
+func (s *Store) ReadState(ctx context.Context, name string, until time.Time, use func(app.VolumeBackup, io.Reader) error) error {
 	all, err := s.ListProject(ctx, "")
 	if err != nil {
 		return err
 	}
 
-	i := slices.IndexFunc(all, func(b app.VolumeBackup) bool { return b.State && (name == "" || b.Name == name) })
+	all = slices.DeleteFunc(all, func(b app.VolumeBackup) bool { return !b.State || (name != "" && b.Name != name) })
+	i := slices.IndexFunc(all, func(b app.VolumeBackup) bool { return until.IsZero() || !b.At.After(until) })
+	if i < 0 && len(all) > 0 {
+		return fmt.Errorf("a backup of the cluster's state from that time or earlier was %w: the oldest is from %s", app.ErrNotFound,
+			all[len(all)-1].At.In(until.Location()).Format(app.MomentLayout))
+	}
 	if i < 0 {
 		return fmt.Errorf("a backup of the cluster's state was %w in %s: 'ltc volume backup --cluster' makes one", app.ErrNotFound, s.where())
 	}

@@ -173,7 +173,11 @@ func TestTheStateIsOnlySavedWhole(t *testing.T) {
 	}
 
 	l.left.Store(1 << 60)
-	must(0, must(OpenWithoutBrain(cfg, passphrase))(t).ReadState(ctx, "", func(_ app.VolumeBackup, r io.Reader) error {
+	early := must(OpenWithoutBrain(cfg, passphrase))(t).ReadState(ctx, "", time.Unix(1, 0), nil)
+	if early == nil || !strings.Contains(early.Error(), "the oldest is from") {
+		t.Errorf("a time before the first backup: %v", early)
+	}
+	must(0, must(OpenWithoutBrain(cfg, passphrase))(t).ReadState(ctx, "", time.Time{}, func(_ app.VolumeBackup, r io.Reader) error {
 		got, err := io.ReadAll(r)
 		if !bytes.Equal(got, content) {
 			t.Errorf("got %d other bytes", len(got))

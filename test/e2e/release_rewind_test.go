@@ -49,6 +49,8 @@ func TestRollbackUndoesAMigrationOfADefaultDatabase(t *testing.T) {
 	has(t, u.sh("ltc rollback web --restore-data 2>&1"), "db.postgres has its data as of")
 	u.expect("one two")
 
+	u.awaitWindow()
+	u.isRefused("ltc volume rollback db --at "+u.mark()+" 2>&1", "service restore db.postgres --at")
 	u.sh("ltc service rollback db --yes")
 	u.expect("lost lost")
 }
