@@ -26,6 +26,10 @@ type Drill struct {
 	BackupAt time.Time `json:"backup_at,omitzero"` // when the backup of that drill was made
 	Took     Duration  `json:"took,omitempty"`     // how long that drill took
 
+	// MomentAt is the random moment that the same drill has restored by point-in-time recovery. It's zero if no database had one to try.
+	MomentAt      time.Time `json:"moment_at,omitzero"`
+	MomentOffsite bool      `json:"moment_offsite,omitempty"` // the archives for that came from the backup location
+
 	Error        string    `json:"error,omitempty"`        // at which step the last drill failed; never quotes data or output
 	FailingSince time.Time `json:"failing_since,omitzero"` // when the current series of failures began
 	Fork         string    `json:"fork,omitempty"`         // the fork of the failed drill, until it expires
@@ -35,4 +39,17 @@ type Drill struct {
 type DrillProgress struct {
 	Step   string `json:"step,omitempty"`   // what the brain is doing
 	Passed *Drill `json:"passed,omitempty"` // in the last line
+}
+
+// DescribeMoment returns a phrase that follows the backup of the last drill that has passed, with the time in a zone, or "".
+func (d Drill) DescribeMoment(zone *time.Location) string {
+	if d.MomentAt.IsZero() {
+		return ""
+	}
+
+	text := ", and a point-in-time recovery to " + d.MomentAt.In(zone).Format(MomentLayout)
+	if d.MomentOffsite {
+		text += " from the backup location"
+	}
+	return text
 }

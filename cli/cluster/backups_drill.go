@@ -21,6 +21,7 @@ func newBackupsDrill(st *cmdutil.Streams) *cobra.Command {
 		Args:  cmdutil.WithHint(cmdutil.RangeArgs(0, 0, ""), "a drill restores a whole project: choose it with --project"),
 		Long: `Restore a project's newest backup into a fork without outgoing connections, wait until its apps are healthy,
 run your check there, and remove the fork. A failure is an alert, and its fork stays for a day.
+If a database has point-in-time recovery, a second fork then restores a random moment, without the check.
 
 --every and --check change the settings instead of running a drill. A good check writes something, and looks
 for a recent row. Regular drills need a backup plan for the project or the cluster.`,
@@ -54,6 +55,9 @@ for a recent row. Regular drills need a backup plan for the project or the clust
 		}
 		st.Success(project, "The backup of %s from %s has passed its drill, in %s.", project, cmdutil.LocalTime(d.BackupAt),
 			human.Age(time.Duration(d.Took)))
+		if !d.MomentAt.IsZero() {
+			st.Info("It has restored that backup%s.", d.DescribeMoment(time.Local))
+		}
 		return nil
 	})
 	return cmd

@@ -1,7 +1,7 @@
 // Package drills proves that backups can be restored: it restores a project's newest backup into a fork, waits until that is healthy, runs
-// the user's check, and removes the fork.
+// the user's check, and removes the fork. If databases have point-in-time recovery, a second fork then restores a random moment.
 //
-// Begin with Set. The steps of a drill are in run.go, and the decisions in record.go.
+// Begin with Set. The steps of a drill are in run.go, and the decisions in record.go and moment.go.
 package drills
 
 import (
@@ -29,6 +29,9 @@ type Config struct {
 	Backups    func() app.BackupStatus
 	Operations *operations.Runner
 	Log        *slog.Logger
+
+	ListBackups func(context.Context) ([]app.VolumeBackup, error)
+	Database    func(name string) *app.Database // nil for other apps
 }
 
 // A Set has the drills of all projects during a term. It implements server.Drills, and is safe for concurrent use.

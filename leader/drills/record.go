@@ -68,6 +68,10 @@ type result struct {
 	fork    app.ForkStatus // zero if there was none
 	failure string         // see app.Drill.Error; empty if the drill has passed
 	cause   error          // of the failure; may be nil, and may quote data
+
+	backupAt      time.Time
+	momentAt      time.Time // see app.Drill
+	momentOffsite bool
 }
 
 // withResult returns d after a drill. Until then it stays due, so that the next leader repeats a drill that was interrupted.
@@ -86,7 +90,9 @@ func withResult(d app.Drill, r result, now time.Time) app.Drill {
 	d.FailingSince = time.Time{}
 	d.Fork = ""
 	d.PassedAt = now
-	d.BackupAt = r.fork.DataAt
+	d.BackupAt = r.backupAt
+	d.MomentAt = r.momentAt
+	d.MomentOffsite = r.momentOffsite
 	d.Took = app.Duration(now.Sub(r.began).Round(time.Millisecond))
 	return d
 }
@@ -140,7 +146,7 @@ func finding(d app.Drill, now time.Time) app.Finding {
 	f := app.Finding{Check: "restores of " + d.Project, State: app.FindingOK, Message: "no drill has passed yet"}
 	if !d.PassedAt.IsZero() {
 		f.Message = fmt.Sprintf("a restore last worked %s ago, with the backup of %s UTC", human.Age(now.Sub(d.PassedAt)),
-			d.BackupAt.UTC().Format("2006-01-02 15:04"))
+			d.BackupAt.UTC().Format("2006-01-02 15:04")) + d.DescribeMoment(time.UTC)
 	}
 
 	switch {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -163,16 +164,71 @@ func (s *Set) run(ctx context.Context, who app.Principal, d app.Drill, progress 
 	return r, err
 }
 
-// try restores and checks the backup, and leaves the fork.
+// try restores and checks the backup, and then a moment. It leaves the last fork.
 func (s *Set) try(ctx context.Context, d app.Drill, progress func(string)) result {
 	ctx, cancel := context.WithTimeoutCause(ctx, drillTimeout, fmt.Errorf("it took more than %s", drillTimeout))
 	defer cancel()
 
-	r := result{began: time.Now()}
-	r.fork, r.cause = s.cfg.Forks.Create(ctx, d.Project, app.ForkRequest{
-		Name:       fork.GeneratedName(d.Project, "drill-"+app.NewGUID()[:6]),
+	r := s.restore(ctx, result{began: time.Now()}, d.Project, app.ForkSource{Backup: app.LatestBackup}, progress)
+	r.backupAt = r.fork.DataAt
+	if r.failure != "" {
+		return r
+	}
+
+	if d.Check != nil {
+		progress("Running the check")
+		if r.cause = s.cfg.Forks.Exec(ctx, r.fork.Name, *d.Check); r.cause != nil {
+			r.failure = "the restored data didn't pass the check"
+			return r
+		}
+	}
+	return s.tryMoment(ctx, r, d.Project, progress)
+}
+
+// tryMoment goes on with a drill whose backup has passed, and restores a random moment if its databases have point-in-time recovery.
+// The user's check doesn't run there, since it may look for recent rows.
+func (s *Set) tryMoment(ctx context.Context, r result, project string, progress func(string)) result {
+	var names []string
+	var databases []app.Recovery
+	for _, d := range r.fork.Data {
+		name := d.From.Volume.App
+		if db := s.cfg.Database(name); db != nil && db.Recovery != nil && db.Key(name) == d.From.Volume {
+			names = append(names, name)
+			databases = append(databases, *db.Recovery)
+		}
+	}
+	if len(names) == 0 {
+		return r
+	}
+
+	backups, err := s.cfg.ListBackups(ctx)
+	if err != nil {
+		r.failure, r.cause = "the backups couldn't be listed to choose a point in time", err
+		return r
+	}
+	r.momentAt, r.momentOffsite = chooseMoment(databases, backedUpSince(project, names, r.backupAt, backups), time.Now(), rand.Int64N)
+	if r.momentAt.IsZero() {
+		progress("Leaving out point-in-time recovery, because no moment has both an archive and a backup of the other data yet")
+		return r
+	}
+
+	moment := r.momentAt.Format(app.MomentLayout)
+	progress("The backup has passed. Trying a point-in-time recovery to " + moment)
+	s.awaitRemoval(ctx, s.removeForks(ctx, project, "because it had passed"))
+	r = s.restore(ctx, r, project, app.ForkSource{At: r.momentAt}, progress)
+	if r.failure != "" {
+		r.cause = cmp.Or(r.cause, errors.New(r.failure))
+		r.failure = "the backup has passed, but not the point-in-time recovery to " + moment
+	}
+	return r
+}
+
+// restore returns r with a new fork of a project, once that is healthy or has failed.
+func (s *Set) restore(ctx context.Context, r result, project string, source app.ForkSource, progress func(string)) result {
+	r.fork, r.cause = s.cfg.Forks.Create(ctx, project, app.ForkRequest{
+		Name:       fork.GeneratedName(project, "drill-"+app.NewGUID()[:6]),
 		Purpose:    app.ForkDrill,
-		Source:     app.ForkSource{Backup: app.LatestBackup},
+		Source:     source,
 		ForkChange: app.ForkChange{TTL: new(app.Duration(drillTimeout + app.FailedForkTTL)), Allow: &[]app.EgressRule{}},
 	})
 	if r.cause != nil {
@@ -192,15 +248,6 @@ func (s *Set) try(ctx context.Context, d app.Drill, progress func(string)) resul
 	apps, _ := s.cfg.Scheduler.StatusesOf(s.cfg.Scheduler.AppNames(r.fork.Name))
 	untried := untriedVolume(r.fork, apps)
 	r.failure = cmp.Or(judgeFork(r.fork, len(slices.DeleteFunc(apps, func(a app.Status) bool { return a.RunningCount() == 0 }))), untried)
-	if r.failure != "" || d.Check == nil {
-		return r
-	}
-
-	progress("Running the check")
-	r.cause = s.cfg.Forks.Exec(ctx, r.fork.Name, *d.Check)
-	if r.cause != nil {
-		r.failure = "the restored data didn't pass the check"
-	}
 	return r
 }
 

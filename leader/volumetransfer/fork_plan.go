@@ -98,7 +98,8 @@ func (j *forkJob) chooseMoment(ctx context.Context, at time.Time) error {
 		}
 
 		others = append(others, item)
-		if !item.Static && item.Cell != "" {
+		isNeverBackedUp := j.project.Fork.Purpose == app.ForkDrill && j.backupSource(item) == "" // a drill takes its current content
+		if !item.Static && item.Cell != "" && !isNeverBackedUp {
 			ids = append(ids, item.Original.ID)
 			sources = append(sources, j.backupSource(item))
 			names = append(names, item.From.String())

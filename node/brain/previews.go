@@ -39,6 +39,9 @@ func (l *leader) openDrills() (err error) {
 		Backups:    l.backups.Status,
 		Operations: l.operations,
 		Log:        l.log.With("part", "restore drills"),
+
+		ListBackups: l.backups.List,
+		Database:    l.databases.Server,
 	})
 	return err
 }

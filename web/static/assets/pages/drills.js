@@ -23,6 +23,7 @@ export function Drills({ project, status, load }) {
   const rows = [
     ['Result', html`<${Result} drill=${drill} />`],
     ['Last passed', drill.passed_at && `${moment(drill.passed_at)}, with the backup of ${moment(drill.backup_at)}`],
+    ['Also restored', drill.moment_at && `The moment ${moment(drill.moment_at)}, by point-in-time recovery`],
     [
       'Schedule',
       html`${drill.cron ? scheduleText(drill.cron) : 'On request'}
