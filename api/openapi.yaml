@@ -7536,7 +7536,7 @@ components:
           description: '`restore_point` is set if the app''s last update was part of a release that may have changed data outside the app''s own containers.'
           $ref: '#/components/schemas/RestorePoint'
         restored_by:
-          description: the ID of the last release that has rolled the app's data back.
+          description: the ID of the last rollback that has taken the app's data back.
           type: string
         delayed_start:
           description: set when the data of its dependencies is restored.
@@ -9552,12 +9552,16 @@ components:
           description: '`edition` is a random text that changes when a deploy of files changes the Spec, apart from its image. A change of the project''s variables keeps it, and a rollback restores it. It is empty at first.'
           type: string
     DelayedStart:
-      description: A DelayedStart makes the new instances of an app wait for the dependencies that a restore of their data restarts. The zero value delays nothing.
+      description: A DelayedStart makes the new instances of an app wait for the dependencies that a restore of their data restarts, or those of a restored database for the later versions of its clients to stop. The zero value delays nothing.
       type: object
       properties:
         needs:
           description: the apps to wait for.
-          type: [array, "null"]
+          type: array
+          items: {type: string}
+        clients:
+          description: the apps whose other revisions have to stop first.
+          type: array
           items: {type: string}
         until:
           description: when the wait ends at the latest.
@@ -9816,6 +9820,13 @@ components:
           description: how long that drill took.
           type: string
           examples: [1m30s]
+        moment_at:
+          description: '`moment_at` is the random moment that the same drill has restored by point-in-time recovery. It''s zero if no database had one to try.'
+          type: string
+          format: date-time
+        moment_offsite:
+          description: the archives for that came from the backup location.
+          type: boolean
         error:
           description: at which step the last drill failed; never quotes data or output.
           type: string
@@ -11773,7 +11784,7 @@ components:
           description: '`restore_point` is set if the app''s last update was part of a release that may have changed data outside the app''s own containers.'
           $ref: '#/components/schemas/RestorePoint'
         restored_by:
-          description: the ID of the last release that has rolled the app's data back.
+          description: the ID of the last rollback that has taken the app's data back.
           type: string
         delayed_start:
           description: set when the data of its dependencies is restored.
@@ -13802,8 +13813,12 @@ components:
           type: string
         volumes:
           description: their IDs.
-          type: [array, "null"]
+          type: array
           items: {type: string}
+        databases:
+          description: '`databases` has that moment for the managed databases that have point-in-time recovery in place of snapshots, by their unique names. Each time is by the clock of the database''s cell.'
+          type: object
+          additionalProperties: {type: string, format: date-time}
     ReleaseSource:
       description: 'A ReleaseSource is what a release was made from: enough to load the apps again with other variables. It has no build contexts, no files of secrets, and nothing that services mount. Paths are absolute, with slashes, and as they were on the machine that had the files.'
       type: object
@@ -14189,14 +14204,14 @@ components:
       type: object
       properties:
         snapshot:
-          description: only with the volumes of the app and of its dependencies.
+          description: only with the data of the app and of its dependencies.
           $ref: '#/components/schemas/ReleaseSnapshot'
         revision:
           description: the app's revision before the release.
           type: integer
           format: int64
         restored:
-          description: the volumes were rolled back to `snapshot`.
+          description: the data was rolled back to `snapshot`.
           type: boolean
     Role:
       description: |-

@@ -193,10 +193,36 @@ func (s *Scheduler) addRestore(c *app.StoreChange, r DataRestore, clients []stri
 		}
 
 		a.RestoredBy = r.ID
-		a.DelayedStart = app.DelayedStart{Clients: clients, Until: time.Now().UTC().Add(maxStopWait)}
 		c.PutApps = append(c.PutApps, a)
 	}
+
+	// The later version of a client can take its whole grace period to stop, and would write to the restored data meanwhile.
+	for _, server := range s.serversOf(r, clients) {
+		i := slices.IndexFunc(c.PutApps, func(a app.App) bool { return a.Name == server })
+		if i < 0 {
+			i = len(c.PutApps)
+			c.PutApps = append(c.PutApps, s.apps[server])
+		}
+		c.PutApps[i].DelayedStart.Clients = clients
+		c.PutApps[i].DelayedStart.Until = time.Now().UTC().Add(maxStopWait)
+	}
 	return s.volumes.AddEpochs(c, r.Epochs)
+}
+
+// serversOf returns the databases of r, and the apps that write to its volumes and that clients depend on. The caller holds s.mu.
+func (s *Scheduler) serversOf(r DataRestore, clients []string) []string {
+	servers := slices.Collect(maps.Keys(r.Databases))
+	for _, client := range clients {
+		a := s.apps[client]
+		for _, name := range dependencies(a.DataUse(), nil, s.apps) {
+			written := s.volumesWrittenBy([]string{name})
+			isRestored := func(e volumes.NewEpoch) bool { return slices.Contains(written, e.Volume.ID) }
+			if name != client && slices.ContainsFunc(r.Epochs, isRestored) {
+				servers = append(servers, name)
+			}
+		}
+	}
+	return servers
 }
 
 // ReturnToRestorePoint carries out r, and returns an app to the revision of its RestorePoint, which has this snapshot.

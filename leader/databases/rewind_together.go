@@ -27,7 +27,7 @@ func (r record) decided(a app.App) record {
 
 // CanRewind reports whether a volume is the current one of a database whose point-in-time recovery has a base backup.
 func (m *Manager) CanRewind(volume app.VolumeKey) bool {
-	if _, isOn := m.archives.Get(volume.App); !isOn {
+	if _, isOn := m.archiveOf(volume.App); !isOn {
 		return false
 	}
 	s, err := m.load(volume.App)

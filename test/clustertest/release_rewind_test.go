@@ -261,7 +261,6 @@ func TestRollbackRewindsDatabasesWithSnapshots(t *testing.T) {
 	clustertest.Virtual(t, func(t *testing.T) {
 		s := newRewindingShop(t)
 		turnSnapshotsOn(t, s.Cluster, "stats.shop/data/0")
-		s.writeFile(strings.Replace(rewindingFile, "30s", "0s", 1)) // a volume that goes back to a snapshot doesn't wait for the site
 		time.Sleep(time.Minute)
 		s.SetPassphrase()
 		must(0, s.PlanBackups(t.Context(), app.BackupScope{Project: "shop"}, app.VolumeBackupPlan{Cron: "@every 1000h"}))(t)
