@@ -110,7 +110,7 @@ func (p RestorePart) String() string {
 func (p RestorePart) FromSnapshots() []string {
 	databases := DatabasesIn(p.Snapshots)
 	return slices.DeleteFunc(slices.Clone(p.GoesBack), func(volume string) bool {
-		owner, _, _ := strings.Cut(volume, "/")
-		return !databases[owner].IsZero()
+		key, _ := ParseVolumeKey(volume) // it was written from one
+		return !databases[key.App].IsZero() && databaseVolume.MatchString(key.Name)
 	})
 }

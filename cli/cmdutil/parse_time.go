@@ -3,6 +3,7 @@ package cmdutil
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
 
@@ -11,18 +12,29 @@ import (
 	"lattice/app"
 )
 
+var spelledUnit = regexp.MustCompile(` (?:(s)econd|(m)inute|(h)our|(d)ay)s?$`)
+
 // ParseTime parses a time in the zone of now, or a duration before now, which
 // may end in " ago". A time of day is one of today.
 func ParseTime(text string, now time.Time) (time.Time, bool) {
-	if d := new(LongDuration); d.Set(strings.TrimSuffix(text, " ago")) == nil {
+	if text == "now" {
+		return now, true
+	}
+	if d := new(LongDuration); d.Set(spelledUnit.ReplaceAllString(strings.TrimSuffix(text, " ago"), "$1$2$3$4")) == nil {
 		return now.Add(-time.Duration(*d)), *d >= 0
 	}
+
+	zone := now.Location()
+	if rest, isUTC := strings.CutSuffix(text, " UTC"); isUTC {
+		text, zone = rest, time.UTC
+	}
 	if !strings.Contains(text, "-") {
-		text = now.Format(time.DateOnly) + " " + text
+		text = now.In(zone).Format(time.DateOnly) + " " + text
 	}
 
-	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
-		if t, err := time.ParseInLocation(layout, strings.Replace(text, " ", "T", 1), now.Location()); err == nil {
+	const postgres = "2006-01-02T15:04:05-07"
+	for _, layout := range []string{time.RFC3339, postgres, "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
+		if t, err := time.ParseInLocation(layout, strings.Replace(text, " ", "T", 1), zone); err == nil {
 			return t, true
 		}
 	}
@@ -71,7 +83,7 @@ func parseMoment(text string, now time.Time) (time.Time, error) {
 
 	t = t.In(now.Location()).Truncate(time.Second)
 	if t.After(now) {
-		return time.Time{}, fmt.Errorf("%s is in the future: add the day if you mean an earlier one", t.Format(app.MomentLayout))
+		return time.Time{}, fmt.Errorf("%s is in the future: it's %s now", t.Format(app.MomentLayout), now.Format(app.MomentLayout))
 	}
 	return t, nil
 }

@@ -10,6 +10,8 @@ func TestParseTime(t *testing.T) {
 	for text, want := range map[string]string{ // in UTC
 		"90s": "24 16:58:30", "2d": "22 17:00:00", "1d12h": "23 05:00:00", "14:30": "24 13:30:00", "9:30:05": "24 08:30:05",
 		"2026-12-20": "19 23:00:00", "2026-12-20 10:00": "20 09:00:00", "2026-12-20T10:00:00Z": "20 10:00:00",
+		"10m ago": "24 16:50:00", "2 hours ago": "24 15:00:00", "1 day ago": "23 17:00:00", "now": "24 17:00:00", "14:30 UTC": "24 14:30:00",
+		"2026-12-20 10:00:01.123456+02": "20 08:00:01", "ago": "", "2 weeks ago": "",
 		"-5m": "", "d": "", "5": "", "today": "", "25:00": "",
 	} {
 		got, ok := ParseTime(text, now)
@@ -42,4 +44,18 @@ func FuzzParseUntil(f *testing.F) {
 			t.Errorf("%q is %v", text, got)
 		}
 	})
+}
+
+// With --at 14:02, what happened at 14:02:30 must not be restored.
+func TestParseMoment(t *testing.T) {
+	now := time.Date(2026, 12, 24, 18, 0, 0, 5e8, time.FixedZone("", 3600))
+	for text, want := range map[string]string{
+		"14:02": "2026-12-24T14:02:00+01:00", "1s ago": "2026-12-24T17:59:59+01:00", "2026-12-24T13:02:00.9Z": "2026-12-24T14:02:00+01:00",
+		"18:01": "", "soon": "",
+	} {
+		got, err := parseMoment(text, now)
+		if (err != nil) != (want == "") || (err == nil && got.Format(time.RFC3339Nano) != want) {
+			t.Errorf("%s: got %v and %v, want %q", text, got, err, want)
+		}
+	}
 }

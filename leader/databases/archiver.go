@@ -62,6 +62,7 @@ type history struct {
 type archiver struct {
 	mu        sync.Mutex // guards all fields
 	nextAt    time.Time  // of the next round
+	container string     // the GUID of the one that had the last round
 	isRunning bool       // Run has begun a round
 	latest    *archiveRecord
 	stopBase  context.CancelFunc // nil unless a base backup is being taken
@@ -95,8 +96,11 @@ type trouble struct {
 
 // isReported reports whether users should hear of t. One failure may be due to a restart. A loss is shown for an hour.
 func (t trouble) isReported(of task, now time.Time) bool {
-	if of == keeping {
+	switch of {
+	case keeping:
 		return now.Sub(t.last) < time.Hour
+	case takingBase: // the third attempt only comes after baseRetryDelay
+		return t.last.After(t.since)
 	}
 	return t.last.Sub(t.since) >= roundInterval
 }
@@ -169,10 +173,16 @@ func (m *Manager) Run(ctx context.Context) error {
 	running.Go(func() { m.sweepOffsite(ctx) })
 	for backoff.Tick(ctx, dueInterval) {
 		for name := range m.archives.All() {
-			if a := m.archiverOf(name); a.beginRound() {
+			s, err := m.load(name)
+			i := slices.IndexFunc(s.status.Instances, func(in app.Instance) bool { return in.Accepting() && !in.Asleep() })
+			if err != nil || s.Change != nil || i < 0 {
+				continue
+			}
+
+			if a := m.archiverOf(name); a.beginRound(s.status.Instances[i].GUID) {
 				running.Go(func() {
 					defer a.locked(func() { a.isRunning = false })
-					m.keepArchive(ctx, name, &running)
+					m.keepArchive(ctx, s, &running)
 				})
 			}
 		}
@@ -180,27 +190,25 @@ func (m *Manager) Run(ctx context.Context) error {
 	return nil
 }
 
-// beginRound reports whether a round is due, and marks it as running then.
-func (a *archiver) beginRound() bool {
+// beginRound reports whether a round is due in a container, and marks it as running then. A new container may have other data, which has
+// no protection until its first round.
+func (a *archiver) beginRound(container string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	if a.isRunning || time.Now().Before(a.nextAt) {
+	if a.isRunning || (container == a.container && time.Now().Before(a.nextAt)) {
 		return false
 	}
 	a.isRunning = true
+	a.container = container
+	a.nextAt = time.Now().Add(roundInterval - dueInterval)
 	return true
 }
 
-// keepArchive makes a round unless the database is down or asleep, and starts the work that is due in running.
-func (m *Manager) keepArchive(ctx context.Context, name string, running *sync.WaitGroup) {
-	s, err := m.load(name)
-	if err != nil || s.Change != nil || s.status.ServerState() != "ready" || s.status.SleepingCount() > 0 {
-		return
-	}
-
+// keepArchive makes a round, and starts the work that is due in running.
+func (m *Manager) keepArchive(ctx context.Context, s service, running *sync.WaitGroup) {
+	name := s.status.App.Name
 	a := m.archiverOf(name)
-	a.locked(func() { a.nextAt = time.Now().Add(roundInterval - dueInterval) })
 	r, err := m.round(ctx, s, true)
 	if errors.Is(err, errNoArchive) {
 		if err := m.clearNewData(ctx, s); err != nil && ctx.Err() == nil {

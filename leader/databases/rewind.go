@@ -37,8 +37,9 @@ type source struct {
 func (m *Manager) sourcesOf(s service) (all []source) {
 	name := s.status.App.Name
 	rec, _ := m.archiveOf(name)
-	for _, v := range m.cfg.Scheduler.Volumes().List() {
-		h, hasArchive := rec.Volumes[v.ID]
+	volumes := m.cfg.Scheduler.Volumes().List()
+	for _, v := range volumes {
+		h, hasArchive := rec.historyOf(name, v, volumes)
 		if !hasArchive || v.Removing || v.IsLost() || v.State == app.VolumeSpare {
 			continue
 		}
@@ -67,6 +68,23 @@ func (m *Manager) sourcesOf(s service) (all []source) {
 	return all
 }
 
+// historyOf returns the history in one of the cluster's volumes, if that has an archive of the database with a name.
+func (rec archiveRecord) historyOf(name string, v app.VolumeStatus, all []app.VolumeStatus) (h history, exists bool) {
+	if h, exists = rec.Volumes[v.ID]; exists || v.App != name {
+		return h, exists
+	}
+
+	// A plain volume gets a new ID when it moves.
+	for _, id := range slices.Sorted(maps.Keys(rec.Volumes)) {
+		isGone := !slices.ContainsFunc(all, func(other app.VolumeStatus) bool { return other.ID == id && !other.Removing })
+		if isGone && rec.Volumes[id].Version.Volume == v.Name {
+			h.Version = rec.Volumes[id].Version
+			h.Windows = slices.Concat(h.Windows, rec.Volumes[id].Windows)
+		}
+	}
+	return h, len(h.Windows) > 0
+}
+
 func (a *archiver) isFailing() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -91,7 +109,12 @@ func (m *Manager) CheckMoment(name string, at time.Time) error {
 	case at.After(time.Now().Add(commitDelay)):
 		return app.Invalid("%s is in the future: it's %s now", at.Format(app.MomentLayout), time.Now().In(at.Location()).Format(app.MomentLayout))
 	}
-	return recovery.CheckMoment(name, at)
+
+	err = recovery.CheckMoment(name, at)
+	if windows := recovery.Windows; err != nil && s.status.App.Stopped && len(windows) > 0 && at.After(windows[len(windows)-1].From) {
+		return app.WithRemedies(err, app.NewRemedy("lets it archive what it has written since", "start", name))
+	}
+	return err
 }
 
 // openSource returns the archive that restores a database to a moment, with its files and a version that can read them.
@@ -317,7 +340,10 @@ func (m *Manager) restoreAs(ctx context.Context, from service, name string, at t
 	r.DatabaseRequest = api.DatabaseRequest{Template: from.Template, Image: src.Version.Image, MemoryMB: original.MemoryMB}
 	r.args = from.template.ArgsInFork(original.Args, src.Version.Major) // its subscriptions and archive are the original's
 	recovery.Checkpoint(ctx, goal{Name: name, Volume: "data"})
-	failure := m.create(ctx, name, r, check)
+	failure := m.create(ctx, name, r, func(before, after app.App) error {
+		before.Image = after.Image // the project has run it
+		return check(before, after)
+	})
 	if failure == nil {
 		step("Creating " + name)
 		failure = m.fillNew(ctx, name, src, at, step)

@@ -305,6 +305,22 @@ func interruptEachStep(t *testing.T, as string, cancels bool) {
 	}
 }
 
+func TestArchiveMovesWithItsVolume(t *testing.T) {
+	clustertest.Virtual(t, func(t *testing.T) {
+		ctx := t.Context()
+		c, _ := newDatabaseCluster(t)
+		c.AddCell("b")
+		good := c.writeAndMark("good rows")
+		c.writeAndMark("no rows")
+		must(c.UpgradeDatabase(ctx, "db.shop", "18", ignoreStep))(t)
+
+		kept := findVolume(t, c.Cluster, "db.shop/data/0")
+		check(t, c.MoveVolume(ctx, kept.ID, api.VolumeMoveRequest{Cell: "b"}, func(app.VolumeProgress) {}))
+		time.Sleep(time.Minute)
+		c.expectRowsAt(good, "good rows")
+	})
+}
+
 func TestArchiveThatFailsIsAnAlert(t *testing.T) {
 	clustertest.Virtual(t, func(t *testing.T) {
 		c, _ := newDatabaseCluster(t)

@@ -107,7 +107,9 @@ func (s *rewindingShop) runScript(since time.Time) func(*clustertest.Process) in
 		if slices.Contains(p.Args, "begin_recovery") || slices.Contains(p.Args, "recover") {
 			_, _ = io.Copy(io.Discard, p) // it's of no use here
 		}
-		switch name := p.Getenv("LATTICE_APP"); {
+
+		name := p.Getenv("LATTICE_APP")
+		switch {
 		case slices.Contains(p.Args, "archive_wal"), slices.Contains(p.Args, "list_archive"):
 			const segment = "file 1 1-000000010000000000000001-"
 			p.Println("server 1-00000001 16777217 1000 1000000000")

@@ -289,7 +289,7 @@ replay() {
 	server=$!
 	trap 'kill -QUIT $server' TERM
 	until pg_isready -q -h "$work" -p 5432; do
-		kill -0 $server 2>/dev/null || die "The WAL can't be replayed: $(grep -aE 'FATAL|PANIC' log | head -n 3)"
+		kill -0 $server 2>/dev/null || die "The WAL can't be replayed: $(grep -aE 'FATAL|PANIC' log | grep -av 'database system is' | head -n 3)"
 		sleep 0.1
 	done
 	sql -h "$work" -p 5432 -c 'SELECT pg_switch_wal()' >/dev/null # so that the last checkpoint deletes all WAL of the original
