@@ -347,26 +347,6 @@ func (m *Manager) copyData(ctx context.Context, o order) (app.Project, error) {
 	})
 }
 
-// restoreMoment fills the databases that come from their parents' archives, and returns the apps that can read the result.
-func (m *Manager) restoreMoment(ctx context.Context, o order, apps []app.App) ([]app.App, error) {
-	name := o.project.Name
-	if !slices.ContainsFunc(o.project.Fork.Data, func(d app.ForkedData) bool { return d.FromArchive }) {
-		return apps, nil
-	}
-
-	run := func(a app.App) error {
-		if err := m.install(ctx, name, []app.App{a}); err != nil {
-			return err
-		}
-		return m.start(ctx, name, []string{a.Name})
-	}
-	apps, err := m.cfg.Databases.ForkAt(context.WithValue(ctx, ownWorkKey{}, name), o.project, apps, run, o.progress)
-	if err != nil {
-		return nil, err
-	}
-	return apps, m.stop(ctx, name)
-}
-
 // scrub runs the parent's commands for that in the parent's code, which has no routes and no outgoing connections meanwhile.
 func (m *Manager) scrub(ctx context.Context, o order, apps []app.App) error {
 	name := o.project.Name
