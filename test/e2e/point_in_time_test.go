@@ -208,12 +208,14 @@ func TestPointInTimeFaults(t *testing.T) {
 	u.send("db", `ALTER SYSTEM SET max_prepared_transactions = 5; ALTER SYSTEM SET wal_writer_delay = '10s';
 		ALTER SYSTEM SET synchronous_commit = off;`)
 	u.sh("ltc restart db")
+	const onlyInWAL = "SELECT pg_logical_emit_message(false, 'test', 'only-in-the-wal');"
+	u.send("db", onlyInWAL)
 	u.send("db", "BEGIN; CREATE TABLE prepared (); PREPARE TRANSACTION 'p'; COMMIT PREPARED 'p';"+fmt.Sprintf(u.engine.write, "unflushed"))
 	unflushed := u.mark()
-	u.send("db", "SELECT pg_logical_emit_message(false, 'test', 'after' || 'wards');")
+	u.send("db", onlyInWAL)
 	u.sh("ltc service restore db --at %s --as copy", unflushed)
 	has(t, u.send("copy", "SHOW wal_writer_delay;"+u.engine.read), "10s", "unflushed")
-	u.sh("ltc exec copy -- sh -c '! grep -rlE \"afterwards|unflushed\" $PGDATA/pg_wal'; ltc service remove copy --delete-data --yes")
+	u.sh("ltc exec copy -- sh -c '! grep -rl only-in-the-wal $PGDATA/pg_wal'; ltc service remove copy --delete-data --yes")
 	u.send("db", "DELETE FROM words; ALTER SYSTEM RESET ALL; SELECT pg_reload_conf();")
 
 	// The leader dies during the replay. A server that resumed that would go on to the DELETE.
