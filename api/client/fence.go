@@ -73,7 +73,7 @@ func (f *Fence) send(via *http.Client, req *http.Request) (*http.Response, error
 	}
 
 	forget := context.AfterFunc(current, func() { cancel(errOldTerm) })
-	resp.Body = fencedBody{resp.Body, func() { forget(); cancel(nil) }}
+	resp.Body = fencedBody{resp.Body, ctx, func() { forget(); cancel(nil) }}
 	return resp, nil
 }
 
@@ -121,7 +121,17 @@ func sameTerm(a, b app.Term) bool { return a.Store == b.Store && a.Number == b.N
 
 type fencedBody struct {
 	io.ReadCloser
+	request context.Context
 	release func()
+}
+
+// Read reports the end of the term also if the brain has noticed the cancellation first, and has ended its response properly.
+func (b fencedBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if err != nil && context.Cause(b.request) == errOldTerm {
+		err = errOldTerm
+	}
+	return n, err
 }
 
 func (b fencedBody) Close() error {
