@@ -190,7 +190,7 @@ func TestQuiet(t *testing.T) {
 		target-add target-remove target-use test tunnel uninstall up user-invite user-passwd visualize volume-import
 		volume-backups-passphrase volume-backups-check volume-backups-status catalog service-dump service-import service-prune
 		service-password service-rollback service-shell service-show service-templates service-tunnel service-upgrade fork
-		volume-backups-drill`)
+		service-recovery service-restore volume-backups-drill`)
 
 	var missing func(cmd *cobra.Command)
 	missing = func(cmd *cobra.Command) {

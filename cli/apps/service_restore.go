@@ -179,11 +179,14 @@ you get an alert. Turning it off deletes the archive in the volume.`,
 		if *out != cmdutil.AsTable {
 			return out.Encode(st.Out, server)
 		}
-		if word != "" {
-			st.Success(name, "Point-in-time recovery is %s for %s.", word, name)
-		}
-		if word != "off" {
+		if word == "" {
 			printRecovery(st, name, server)
+			return nil
+		}
+
+		st.Success(name, "Point-in-time recovery is %s for %s.", word, name)
+		if r.On {
+			st.Info("'%s service recovery %s' shows from when it can be restored.", st.Program, name)
 		}
 		return nil
 	})
