@@ -335,7 +335,7 @@ func (b *browser) rollWikiDataBack(brain *host) {
 	b.click("Releases")
 	b.click("Roll back to release 6")
 	dataTour{b, brain}.toggle("restoreData")
-	b.see("the snapshot from before release 7")
+	b.see("The data goes back to before release 7")
 	b.review("rollback-with-data")
 	b.confirm()
 	b.awaitRelease(8)
