@@ -295,7 +295,7 @@ func TestPointInTimeFaults(t *testing.T) {
 	u.isRefused("ltc service recovery db off", "confirm")
 	u.sh("ltc service recovery db off --yes; ltc exec db -- sh -c '! ls -d /var/lib/postgresql/.lattice*'")
 	has(t, u.send("db", "SELECT count(*) || ' slots' FROM pg_replication_slots; SHOW max_slot_wal_keep_size;"), "0 slots", "-1")
-	u.isRefused("ltc service restore db --yes --at "+asleep, "service recovery db.postgres on")
+	u.isRefused("ltc service restore db --yes --at "+asleep, "has no point-in-time recovery, and no snapshot or backup")
 
 	u.sh("ltc service recovery db on; ltc exec db -- sh -c 'mkdir /tmp/space; chown postgres /tmp/space'")
 	u.awaitWindow()
