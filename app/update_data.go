@@ -129,8 +129,8 @@ func (u DataUse) Dependencies(needsOf func(name string) []string) (all []string)
 	return all
 }
 
-// A DelayedStart makes the new instances of an app wait for the dependencies that a restore of their data restarts, or those of a
-// restored database for the later versions of its clients to stop. The zero value delays nothing.
+// A DelayedStart makes the new instances of an app wait for the dependencies that a restore of their data restarts. A restored
+// database waits until its clients' later versions have stopped. The zero value delays nothing.
 type DelayedStart struct {
 	Needs   []string  `json:"needs,omitempty"`   // the apps to wait for
 	Clients []string  `json:"clients,omitempty"` // the apps whose other revisions have to stop first

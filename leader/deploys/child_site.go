@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// removeBrokenLinks deletes the links in the sandbox's copy of a static site that lead to nothing within it, and returns their paths.
+// removeBrokenLinks deletes the links in the sandbox's copy of a static site that resolve to nothing within it, and returns their paths.
 // They couldn't be served, and BuildKit refuses to copy them. Dotfiles are skipped, because they are left out anyway.
 func removeBrokenLinks(dir string) (removed []string, _ error) {
 	root, err := os.OpenRoot(dir)

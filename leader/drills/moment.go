@@ -31,7 +31,7 @@ func chooseMoment(databases []app.Recovery, since, now time.Time, random func(n 
 	return pickSecond(anywhere, random), false
 }
 
-// intersect returns the moments that are in both sets. The ranges of closed have an end, and so do those of the result.
+// intersect returns the moments that are in both sets. Every range in closed, and in the result, has an end.
 func intersect(closed, other app.TimeRanges) (both app.TimeRanges) {
 	for _, limit := range closed {
 		for _, r := range other.Since(limit.From) {
@@ -66,7 +66,7 @@ func pickSecond(all app.TimeRanges, random func(n int64) int64) time.Time {
 	return time.Unix(first(all[0])+n, 0).UTC()
 }
 
-// backedUpSince returns the time of a project's first backup that has all the data of its backup from newest, other than that of the
+// backedUpSince returns the time of a project's first backup that has all the data of its backup from newest, apart from the
 // databases with these names. It's zero if there is no other data.
 func backedUpSince(project string, databases []string, newest time.Time, all []app.VolumeBackup) (since time.Time) {
 	sources := map[int64][]string{} // by the time of the backup

@@ -35,7 +35,7 @@ var walName = regexp.MustCompile(`^[A-Za-z0-9_-][A-Za-z0-9._-]*$`)
 
 func isWALName(name string) bool { return len(name) <= 200 && walName.MatchString(name) }
 
-// walDirOf returns the directory of a database. The error is app.ErrInvalid if its name, or that of a history or file, is malformed.
+// walDirOf returns the directory of a database. The error is app.ErrInvalid if a database, history or file name is malformed.
 func walDirOf(database string, names ...string) (string, error) {
 	if !app.IsAppName(database) {
 		return "", app.Invalid("invalid name of a database: %.200q", database)

@@ -21,7 +21,7 @@ import (
 )
 
 // WAL is encrypted to an X25519 identity of age. That is kept in wal/key-ID-RANDOM.age, encrypted with the passphrase; during a change
-// of passphrase there are two such files with the same ID. The recipient is stored nowhere, because whoever knows it can forge files.
+// of passphrase there are two such files with the same ID. The recipient is stored nowhere, because anyone with it can forge files.
 
 const (
 	// walWorkFactor makes scrypt take 64 MiB, where the default of age takes 256. A key file that asks for more is refused.
@@ -32,7 +32,7 @@ const (
 
 var walKeyName = regexp.MustCompile(`^key-([0-9a-f]{16})-[A-Z2-7]+\.age$`)
 
-// walKeyID returns the ID of the identity in a key file, or "" if the path isn't that of a key file.
+// walKeyID returns the ID of the identity in a key file, or "" for any other path.
 func walKeyID(file string) string {
 	if match := walKeyName.FindStringSubmatch(strings.TrimPrefix(file, walDir+"/")); match != nil {
 		return match[1]
