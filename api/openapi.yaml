@@ -9552,7 +9552,7 @@ components:
           description: '`edition` is a random text that changes when a deploy of files changes the Spec, apart from its image. A change of the project''s variables keeps it, and a rollback restores it. It is empty at first.'
           type: string
     DelayedStart:
-      description: A DelayedStart makes the new instances of an app wait for the dependencies that a restore of their data restarts, or those of a restored database for the later versions of its clients to stop. The zero value delays nothing.
+      description: A DelayedStart makes the new instances of an app wait for the dependencies that a restore of their data restarts. A restored database waits until its clients' later versions have stopped. The zero value delays nothing.
       type: object
       properties:
         needs:
