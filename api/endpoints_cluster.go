@@ -337,6 +337,17 @@ var (
 		Summary: "Get the files for a support bundle",
 		Returns: "The content of each file by its name, without secrets.",
 	})
+	GetProfile = declare[None, None]("cluster.getProfile", "GET /debug/pprof/:profile", Operation{
+		Role:     Admins,
+		Scope:    WholeCluster,
+		Produces: Binary,
+		Summary:  "Profile the leader's process. The profiles are `profile` (CPU), `trace`, `heap`, `allocs`, `goroutine` and `threadcreate`.",
+		Returns:  "A file for `go tool pprof`, or for `go tool trace`.",
+		Params: []Param{
+			param[int](InQuery, "seconds", "How long to record. The default is 30 for `profile`, and 1 for `trace`."),
+			param[int](InQuery, "gc", "With 1, garbage is collected before the heap is sampled."),
+		},
+	})
 	GetStoreSnapshot = declare[None, None]("cluster.getStoreSnapshot", "GET /store", Operation{
 		Role:     Admins,
 		Scope:    WholeCluster,

@@ -2,11 +2,14 @@ package server
 
 import (
 	"context"
+	"slices"
+	"strings"
 
 	"github.com/gin-gonic/gin"
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/internal/profiling"
 )
 
 // Doctor runs health checks on the brain's host and process.
@@ -55,4 +58,13 @@ func (s *server) listProblems(*gin.Context) ([]app.Problem, error) {
 
 func (s *server) showSupportFiles(c *gin.Context) (map[string][]byte, error) {
 	return s.cfg.Doctor.SupportFiles(c.Request.Context())
+}
+
+func (s *server) showProfile(c *gin.Context) {
+	name := c.Param("profile")
+	if !slices.Contains(profiling.Names, name) {
+		s.respondError(c, api.Errorf(app.ErrNotFound, "there is no profile %.40q: choose one of %s", name, strings.Join(profiling.Names, ", ")))
+		return
+	}
+	profiling.Handler(name).ServeHTTP(c.Writer, c.Request)
 }

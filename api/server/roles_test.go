@@ -39,7 +39,7 @@ func TestEveryPathChecksRole(t *testing.T) {
 	secret := []string{"/api/v1/users", "/api/v1/tokens", "/api/v1/support", "/api/v1/debug-logs", "/api/v1/store", "/api/v1/settings",
 		"/api/v1/ssh-keys", "/api/v1/services/:name", "/api/v1/apps/:name/exec", "/api/v1/tasks/:name/exec",
 		"/api/v1/deploys/:id/files", "/api/v1/deploys/:id/changes",
-		"/api/v1/deploys/:id/output", "/api/v1/variables/:project", api.SendWebhook.Pattern}
+		"/api/v1/deploys/:id/output", "/api/v1/variables/:project", api.SendWebhook.Pattern, api.GetProfile.Pattern}
 	forCells := []string{"/work", "/cells/:id/report", "/routing", "/cells/:id/router", "/apps-certificate", "/cells/:id/logs", "/acme",
 		"/log-cursors", "/membership", "/ring", "/certificate", "/sessions", "/sessions/:session", "/cells/:id/secrets/:secret"}
 	for _, r := range routes {

@@ -61,6 +61,7 @@ func (s *server) routes() []route {
 		inOut(api.AddSilence, s.addSilence),
 		noBodies(api.RemoveSilence, s.removeSilence),
 		outOnly(api.GetSupportFiles, s.showSupportFiles),
+		raw(api.GetProfile, s.showProfile),
 
 		inOut(api.CreateTask, s.createTask),
 		watchable(api.ListTasks, s.listTasks, changes.Task),

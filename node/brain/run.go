@@ -180,7 +180,7 @@ func (b *brain) connectFollower(ctx context.Context, n follower) error {
 func (b *brain) group(n follower, debug *debuglog.Log, joined bool, ready func(Ready)) *run.Group {
 	g := &run.Group{Log: b.log}
 	if !b.cfg.SharesProcess {
-		g.Add("memory", run.TrimMemory)
+		g.AddProcessParts(b.cfg.DataDir)
 	}
 
 	b.addParts(g)

@@ -90,7 +90,7 @@ func Run(
 
 	g := &run.Group{Log: log}
 	if !cfg.SharesProcess {
-		g.Add("memory", run.TrimMemory)
+		g.AddProcessParts(cfg.DataDir)
 	}
 
 	g.Add("gossip", members.Run)

@@ -38,7 +38,7 @@ type Common struct {
 	AlertSpeed    int           // alerts.Config.Speed; for tests
 
 	Net           netstack.Network `json:"-"` // opens the node's sockets; only tests set it
-	SharesProcess bool             // other nodes run in this process, so don't tune the memory; for tests
+	SharesProcess bool             // other nodes run in this process, so don't tune or profile it; for tests
 
 	Settings []Setting // all values, in the order of the help text
 }

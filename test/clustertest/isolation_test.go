@@ -38,6 +38,7 @@ type victim struct {
 var notOfAProject = []string{
 	"Drains", "Features", "Network", "Damaged", "VolumeSettings", "/volume-settings", "/service-templates", "/app-form",
 	"/ping", "/info", "/doctor", "/support", "/debug-logs", "/cells", "/rebalance", "/strays", "/session", "/history", "/registries",
+	"/debug/pprof/:profile",
 	"/images/allowed", "/domains", "/features", "/tokens", "/store", "/openapi.yaml", "/brains", "/settings", "/catalogs", "/templates",
 	"Writers", // they only exist while an instance stops, and no path shows or changes them
 }

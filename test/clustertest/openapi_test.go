@@ -160,7 +160,8 @@ func (a *apiTour) readEverything() {
 		a.as(viewer, 0, "GET "+path)
 	}
 
-	for _, path := range strings.Fields(`/services/db /settings /users /ssh-keys /tokens /support /store /debug-logs?follow=true`) {
+	for _, path := range strings.Fields(`/services/db /settings /users /ssh-keys /tokens /support /store /debug-logs?follow=true
+		/debug/pprof/heap?gc=1 /debug/pprof/allocs?seconds=1`) {
 		a.do("GET " + path)
 	}
 

@@ -210,6 +210,7 @@ admin editor shop-editor:
 	PUT /builds/:name/source
 admin:
 	GET /support
+	GET /debug/pprof/:profile
 	DELETE /variables/:project
 	GET /debug-logs
 	POST /rebalance
