@@ -341,7 +341,7 @@ var (
 		Role:     Admins,
 		Scope:    WholeCluster,
 		Produces: Binary,
-		Summary:  "Profile the leader's process. The profiles are `profile` (CPU), `trace`, `heap`, `allocs`, `goroutine` and `threadcreate`.",
+		Summary:  "Profile the leader's process",
 		Returns:  "A file for `go tool pprof`, or for `go tool trace`.",
 		Params: []Param{
 			param[int](InQuery, "seconds", "How long to record. The default is 30 for `profile`, and 1 for `trace`."),

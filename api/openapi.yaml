@@ -1347,6 +1347,40 @@ paths:
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
         default: {$ref: '#/components/responses/Error'}
+  /debug/pprof/{profile}:
+    get:
+      tags: [cluster]
+      operationId: getProfile
+      summary: Profile the leader's process
+      description: For admins.
+      x-role: admin
+      security:
+        - token: []
+      parameters:
+        - name: profile
+          in: path
+          required: true
+          description: '`profile` (CPU), `trace`, `heap`, `allocs`, `goroutine` or `threadcreate`.'
+          schema: {type: string}
+        - name: gc
+          in: query
+          description: With 1, garbage is collected before the heap is sampled.
+          schema: {type: integer}
+        - name: seconds
+          in: query
+          description: How long to record. The default is 30 for `profile`, and 1 for `trace`.
+          schema: {type: integer}
+      responses:
+        "200":
+          description: A file for `go tool pprof`, or for `go tool trace`.
+          content:
+            application/octet-stream:
+              schema: {type: string, format: binary}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
   /tasks:
     post:
       tags: [tasks]

@@ -16,6 +16,7 @@ var pathParameters = map[string]string{
 	"os":                   "The operating system: `linux`, `darwin` or `windows`.",
 	"arch":                 "The architecture: `amd64` or `arm64`.",
 	"join arch":            "The architecture: `amd64` or `arm64`, or as `uname -m` prints it.",
+	"profile":              "`profile` (CPU), `trace`, `heap`, `allocs`, `goroutine` or `threadcreate`.",
 	"secret":               "The secret's name.",
 	"service":              "The name of a service in the app's project, without `.PROJECT`.",
 	"session":              "The session's ID.",
