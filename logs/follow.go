@@ -27,6 +27,7 @@ func (s *Store) Follow(ctx context.Context, q app.LogQuery, fn func([]app.LogLin
 	f := &follower{apps: q.Apps, wake: notify.NewSignal(), unread: map[*appLog]uint64{}}
 	gone := s.addFollower(f, q.Position)
 	defer s.removeFollower(f)
+	s.CatchUp()
 
 	for {
 		sc, missed := s.unreadBy(f, m)
@@ -49,6 +50,13 @@ func (s *Store) Follow(ctx context.Context, q app.LogQuery, fn func([]app.LogLin
 		case <-f.wake:
 		}
 	}
+}
+
+// IsFollowed reports whether a call of Follow or Export waits for new lines.
+func (s *Store) IsFollowed() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.followers) > 0
 }
 
 // A follower is a call of Follow. It's only changed under Store.mu.

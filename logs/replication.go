@@ -56,6 +56,7 @@ func (s *Store) Export(ctx context.Context, ends map[string]uint64, follow bool,
 	}
 	s.mu.Unlock()
 	defer s.removeFollower(f)
+	s.CatchUp()
 
 	for overlap := uint64(exportOverlap.Microseconds()); ; overlap = 0 {
 		sc := &scan{store: s, matcher: everything}

@@ -34,6 +34,10 @@ type Store struct {
 	keep Retention
 	log  *slog.Logger
 
+	// CatchUp returns when a sender that defers its lines has appended them. The Store calls it whenever somebody begins to read.
+	// By default, it does nothing. Replace it before the Store is shared.
+	CatchUp func()
+
 	builders sync.Pool
 
 	// mu guards the fields below, and is held while a block is written, so that lines appear in the order of their IDs.
@@ -67,6 +71,7 @@ const (
 func Open(dir string, keep Retention, log *slog.Logger) (*Store, error) {
 	d := DefaultRetention
 	s := &Store{
+		CatchUp:   func() {},
 		dir:       dir,
 		log:       log,
 		opened:    time.Now(),
@@ -159,6 +164,8 @@ func blockLines(lines []app.LogLine) (n int) {
 // Last returns the position between existing and future lines. The position is never 0, and stays valid when the brain
 // restarts.
 func (s *Store) Last() uint64 {
+	s.CatchUp()
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.last
@@ -166,6 +173,8 @@ func (s *Store) Last() uint64 {
 
 // Has reports whether there are lines of an app.
 func (s *Store) Has(name string) bool {
+	s.CatchUp()
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	a := s.apps[name]

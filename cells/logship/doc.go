@@ -13,7 +13,8 @@
 // cut off when the log is opened again; a Reader ignores such a line until the newline arrives.
 //
 // A Shipper delivers all logs under LOGROOT. The Shipper stores no positions, but asks the brain for the last line
-// received and continues from there. Of the delivered lines, only the newest stay on disk.
+// received and continues from there. Of the delivered lines, only the newest stay on disk. On the brain's own machine,
+// a Deferral puts the delivery off while nobody reads.
 //
 // Start reading at Writer for the cell's side of a log, and at Shipper for the delivery.
 package logship

@@ -14,17 +14,18 @@ import (
 
 // housekeep handles changes in Root and deletes old logs.
 func (s *shipperState) housekeep(now time.Time) {
-	if now.After(s.nextPrune) && s.Live != nil {
-		s.pruneLogs(now) // first, because a scan invalidates what is known about deliveries
-		s.nextPrune = now.Add(pruneInterval)
-	}
-
 	names, all := s.watcher.changes()
 	for name := range names {
 		s.checkDir(name)
 	}
 
-	if due := now.After(s.nextScan); due || all {
+	// A log with changes isn't delivered yet, and a scan invalidates what is known about deliveries. So pruning comes in between.
+	if !now.Before(s.nextPrune) && s.Live != nil && !all {
+		s.pruneLogs(now)
+		s.nextPrune = now.Add(pruneInterval)
+	}
+
+	if due := !now.Before(s.nextScan); due || all {
 		s.scanAll()
 		if due {
 			s.invalidateCursors() // the brain may have lost logs in the meantime

@@ -49,6 +49,7 @@ type Shipper struct {
 	// yet. Other logs are deleted according to Retention. If Live itself is nil, nothing is deleted.
 	Live      func() map[string]bool
 	Retention Retention // zero: DefaultRetention
+	Deferral  *Deferral // nil: every line is delivered at once
 	Log       *slog.Logger
 
 	// Watch replaces the kernel's notifications about changes below Root. Optional.
@@ -78,12 +79,17 @@ func (s *Shipper) Run(ctx context.Context) error {
 func (s *Shipper) loop(ctx context.Context, sh *shipperState) {
 	t := time.NewTimer(backoff.UntilTick(pollInterval))
 	defer t.Stop()
+	defer s.Deferral.end()
 
 	retry := backoff.Backoff{First: minRetryDelay, Longest: maxRetryDelay}
 	down := false
 	for ctx.Err() == nil {
 		sh.housekeep(time.Now())
 		more, err := sh.shipBatch(ctx, time.Now())
+		if time.Since(sh.resumed) > maxCatchUpTime { // in a flood, readers would otherwise wait each time
+			s.Deferral.end()
+		}
+
 		switch {
 		case ctx.Err() != nil:
 		case err != nil:
@@ -91,6 +97,7 @@ func (s *Shipper) loop(ctx context.Context, sh *shipperState) {
 				s.Log.Warn("brain doesn't accept logs, keeping them on disk", "err", err)
 			}
 			down = true
+			s.Deferral.end()
 			retry.Sleep(ctx)
 		case more:
 		default:
@@ -99,13 +106,47 @@ func (s *Shipper) loop(ctx context.Context, sh *shipperState) {
 			}
 			down = false
 			retry.Reset()
-			select {
-			case <-ctx.Done():
-			case <-t.C:
-				t.Reset(backoff.UntilTick(pollInterval))
-			case <-sh.watcher.wake:
-				backoff.Sleep(ctx, batchDelay)
-			}
+			sh.awaitWork(ctx, t)
 		}
 	}
+}
+
+// awaitWork returns when there may be lines to deliver. poll fires every pollInterval.
+func (s *shipperState) awaitWork(ctx context.Context, poll *time.Timer) {
+	if s.isCaughtUp() {
+		s.Deferral.end()
+		if s.Deferral.begin() {
+			s.awaitEndOfDeferral(ctx)
+			return
+		}
+	}
+
+	select {
+	case <-ctx.Done():
+	case <-poll.C:
+		poll.Reset(backoff.UntilTick(pollInterval))
+	case <-s.watcher.wake:
+		backoff.Sleep(ctx, batchDelay)
+	}
+}
+
+// awaitEndOfDeferral returns when the deferred lines are due.
+func (s *shipperState) awaitEndOfDeferral(ctx context.Context) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(time.Until(s.nextScan)):
+	case <-s.Deferral.wanted:
+	case <-s.watcher.urgent:
+	}
+	s.resumed = time.Now()
+}
+
+// isCaughtUp reports whether the watcher will report all lines that are left to deliver, given that the queue is empty.
+func (s *shipperState) isCaughtUp() bool {
+	for _, t := range s.logs {
+		if !t.watched || t.ahead != nil {
+			return false
+		}
+	}
+	return true
 }

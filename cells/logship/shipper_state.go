@@ -31,6 +31,7 @@ type shipperState struct {
 	nextScan  time.Time // when to check all directories
 	nextPoll  time.Time // when to check the logs that can't be watched
 	nextPrune time.Time // when to delete old logs
+	resumed   time.Time // when the last deferral was over
 }
 
 // A tail is a log that is being delivered.
@@ -42,7 +43,7 @@ type tail struct {
 	watched  bool      // false: polled every second
 	synced   bool      // the reader's position matches the sink
 	cursor   uint64    // last Seq that the sink confirmed
-	trimmed  uint64    // cursor when delivered lines were last deleted
+	trimmed  uint64    // the segment that was being read when delivered lines were last deleted
 	verifyAt time.Time // when to verify the last delivery; zero: already verified
 }
 
@@ -117,8 +118,9 @@ func (s *shipperState) syncCursors(ctx context.Context, now time.Time) (again bo
 			if has[guid] != t.reader.After() {
 				t.reader.Seek(has[guid])
 			}
-			if has[guid] != t.trimmed && t.ahead == nil { // with a backlog, the Writer limits the log until a later scan
-				t.trimmed = has[guid]
+			mayHaveOldSegments := t.reader.segment == 0 || t.reader.segment != t.trimmed
+			if mayHaveOldSegments && t.ahead == nil { // with a backlog, the Writer limits the log until a later scan
+				t.trimmed = t.reader.segment
 				if err := trimDelivered(t.reader.dir, has[guid]); err != nil && !errors.Is(err, fs.ErrNotExist) {
 					s.Log.Warn("can't delete delivered log lines, will retry", "app", t.reader.ID().App, "err", err)
 				}
@@ -170,8 +172,8 @@ func (s *shipperState) readBatch(batch []app.LogLine) (_ []app.LogLine, from []*
 		read := sizeOf(batch[n:])
 		size += read
 		if behind || read >= share/2 {
-			guid := t.reader.ID().GUID
-			t.ahead = startReadAhead(*t.reader, share, func() { s.watcher.mark(guid, false) })
+			dir := t.reader.dir
+			t.ahead = startReadAhead(*t.reader, share, func() { s.watcher.mark(dir) })
 		}
 
 		from = append(from, t)

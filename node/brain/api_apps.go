@@ -67,6 +67,7 @@ func (s appsAPI) Create(ctx context.Context, a app.App) (app.App, error) {
 		return a, err
 	}
 	if a, err = s.l.images.WithConfig(ctx, a); err == nil {
+		s.l.logs.CatchUp() // or the app would inherit the deferred lines of an earlier one with its name
 		a, err = s.Scheduler.Create(ctx, a)
 	}
 	if err != nil {
@@ -218,6 +219,8 @@ func (s tasksAPI) CreateTask(ctx context.Context, t app.Task) (app.Task, error) 
 			return t, err
 		}
 	}
+
+	s.l.logs.CatchUp() // or the task would inherit the deferred lines of an earlier one with its name
 	if t, err = s.Scheduler.CreateTask(ctx, t); err != nil {
 		undo()
 		return t, err

@@ -29,7 +29,7 @@ func (l *leader) openForks() (err error) {
 		CheckPreviews: l.checkPreviews,
 		Accounts:      l.directory.Accounts,
 		Operations:    l.operations,
-		ForgetLogs:    func(name string) { l.logs.Forget(name) },
+		ForgetLogs:    l.forgetLogs,
 		Emit:          l.journal.Emit,
 		Log:           l.log.With("part", "forks"),
 	})

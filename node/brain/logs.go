@@ -44,6 +44,16 @@ func (s logSink) SendLogs(ctx context.Context, lines []app.LogLine) error {
 	return s.b.logs.Append(lines)
 }
 
+// mayDeferLogs reports whether the cell in this process may leave new lines on its disk for now. They're as safe there as in the
+// brain's store on the same machine, unless other brains would get a copy, and those count as followers.
+func (b *brain) mayDeferLogs() bool { return b.leader.Load() != nil && !b.logs.IsFollowed() }
+
+// forgetLogs hides all lines that an app has written so far.
+func (b *brain) forgetLogs(name string) {
+	b.logs.CatchUp()
+	b.logs.Forget(name)
+}
+
 // checkLogs reports whether lines can be stored, and whether any were lost.
 func (b *brain) checkLogs() app.Finding {
 	st := b.logs.Stats()

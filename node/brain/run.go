@@ -130,6 +130,7 @@ func runWithCell(
 	defer c.Close()
 
 	b.link = c.Link
+	b.logs.CatchUp = c.DeferLogs(b.mayDeferLogs).CatchUp
 	b.firewall = fw.Open(cfg.Brain.Common, log)
 	if err := b.connect(ctx, c, &cfg.Cell); err != nil {
 		return err

@@ -61,7 +61,8 @@ type Cell struct {
 	leases   *lease.Leases
 	handover handover
 	events   *logship.EventLog
-	firewall *firewall.Keeper // may be nil
+	deferral *logship.Deferral // nil: see DeferLogs
+	firewall *firewall.Keeper  // may be nil
 
 	hostWarnings    func() []string                 // see Host
 	memory          func() cells.Memory             // the same
@@ -281,12 +282,19 @@ func (c *Cell) AddParts(g *run.Group, accessLog logship.Sink) {
 
 	g.Add("welcome", c.undrainOnStart)
 	g.Add("log shipper", (&logship.Shipper{
-		Root:  c.dir("logs"),
-		Sink:  c.Logs(),
-		Live:  c.liveLogs,
-		Watch: c.watchLogs,
-		Log:   c.log.With("part", "logs"),
+		Root:     c.dir("logs"),
+		Sink:     c.Logs(),
+		Live:     c.liveLogs,
+		Watch:    c.watchLogs,
+		Deferral: c.deferral,
+		Log:      c.log.With("part", "logs"),
 	}).Run)
+}
+
+// DeferLogs lets the cell put off the delivery of logs while mayDefer returns true. Call it before AddParts.
+func (c *Cell) DeferLogs(mayDefer func() bool) *logship.Deferral {
+	c.deferral = logship.NewDeferral(mayDefer)
+	return c.deferral
 }
 
 // repairNetwork regularly restores network rules and links that other programs
