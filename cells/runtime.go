@@ -276,8 +276,14 @@ func (o OOM) After(earlier OOM) OOM {
 func LimitHitsV1(read func(file string) int64, kills int64) int64 {
 	const slack = 1 << 20 // the charge that fails may be several pages
 
-	withSwap := read("memory.memsw.failcnt")
+	const noLimit = 1 << 62 // the kernel reports a little less than 1<<63
+
 	limit := read("memory.memsw.limit_in_bytes")
+	if limit > noLimit && read("memory.limit_in_bytes") > noLimit {
+		return 0
+	}
+
+	withSwap := read("memory.memsw.failcnt")
 	if withSwap == 0 && limit > 0 && read("memory.memsw.max_usage_in_bytes") >= limit-slack { // Linux 6.18 doesn't count these hits
 		withSwap = kills
 	}

@@ -1,7 +1,6 @@
 package containerd
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"github.com/containerd/cgroups/v3"
+	"golang.org/x/sys/unix"
 
 	"lattice/internal/backoff"
 )
@@ -41,28 +41,50 @@ func (r *Runtime) cgroupFile(guid, controller, name string) string {
 	return filepath.Join(cgroupMount, controller, cgroupRoot, r.id, guid, name)
 }
 
+// readCgroupFile returns the content of a cgroup's file. Every container has several of them read every few seconds, and
+// os.ReadFile needs three times as many system calls, because it offers the file to Go's poller.
+func readCgroupFile(file string) (string, error) {
+	fd, err := unix.Open(file, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return "", &fs.PathError{Op: "open", Path: file, Err: err}
+	}
+	defer unix.Close(fd)
+
+	var content strings.Builder
+	var buf [4096]byte
+	for {
+		n, err := unix.Read(fd, buf[:])
+		if err != nil {
+			return "", &fs.PathError{Op: "read", Path: file, Err: err}
+		}
+		if n == 0 {
+			return content.String(), nil
+		}
+		content.Write(buf[:n])
+	}
+}
+
 // cgroupField returns a number from a file with lines of the form "KEY VALUE".
 func cgroupField(file, key string) (int64, error) {
-	f, err := os.Open(file)
+	content, err := readCgroupFile(file)
 	if err != nil {
 		return 0, err
 	}
-	defer f.Close()
 
-	for s := bufio.NewScanner(f); s.Scan(); {
-		if k, v, ok := strings.Cut(s.Text(), " "); ok && k == key {
-			return strconv.ParseInt(v, 10, 64)
+	for line := range strings.Lines(content) {
+		if k, v, ok := strings.Cut(line, " "); ok && k == key {
+			return strconv.ParseInt(strings.TrimSpace(v), 10, 64)
 		}
 	}
 	return 0, fmt.Errorf("%s has no %s", file, key)
 }
 
 func cgroupNumber(file string) (int64, error) {
-	b, err := os.ReadFile(file)
+	content, err := readCgroupFile(file)
 	if err != nil {
 		return 0, err
 	}
-	return strconv.ParseInt(strings.TrimSpace(string(b)), 10, 64)
+	return strconv.ParseInt(strings.TrimSpace(content), 10, 64)
 }
 
 // removeCgroup deletes what is left of the container's cgroup in all

@@ -1,20 +1,25 @@
 package containerd
 
 import (
+	"bytes"
 	"context"
-	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
+	"io/fs"
+	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
 	"github.com/containerd/containerd/v2/client"
-	"github.com/containerd/containerd/v2/pkg/cio"
 	"github.com/containerd/errdefs"
+	runc "github.com/containerd/go-runc"
+	"github.com/opencontainers/runtime-spec/specs-go"
 
+	"lattice/app"
 	"lattice/cells"
 )
 
@@ -23,183 +28,127 @@ const (
 	// execKillTimeout limits how long a killed exec may take to end, and how long a finished exec may keep the output
 	// open, for example because of child processes.
 	execKillTimeout = 2 * time.Second
+
+	// If runc can't start a command, it exits with runcFailed, and prints the reason after runcFailure.
+	runcFailed  = 255
+	runcFailure = "exec failed: "
 )
 
 // ExecSync runs a command inside the container with the user, working directory and environment of the main process. No
 // child process outlives the command.
+//
+// Health checks do this for as long as a container lives. So ExecSync runs runc itself, with the same arguments for the process as
+// the shim would pass. Through the shim, each check took a dozen requests, which also kept the shim's heap twice as large.
 func (r *Runtime) ExecSync(ctx context.Context, guid string, args []string) (code int, output string, err error) {
-	ctx = r.context(ctx)
-	task, spec, err := r.runningTask(ctx, guid)
+	code, output, err = r.execSync(r.context(ctx), guid, args)
+	switch {
+	case err == nil:
+		return code, output, nil
+	case ctx.Err() != nil:
+		return 0, output, fmt.Errorf("exec in container %s: %w", guid, ctx.Err())
+	case errdefs.IsNotFound(err) || r.hasNoProcesses(guid):
+		return 0, "", fmt.Errorf("exec in container %s: it has ended: %w", guid, app.ErrNotFound)
+	}
+	return 0, "", newStartError(cells.Spec{GUID: guid, Args: args}, err)
+}
+
+func (r *Runtime) execSync(ctx context.Context, guid string, args []string) (code int, output string, err error) {
+	process, err := r.syncProcess(ctx, guid, args)
 	if err != nil {
 		return 0, "", err
 	}
 
-	out, err := newExecOutput(filepath.Join(r.cfg.State, "exec"))
+	description, err := json.Marshal(process)
 	if err != nil {
-		return 0, "", fmt.Errorf("exec in container %s: %w", guid, err)
-	}
-	defer out.discard()
-
-	spec.Process.Args = args
-	spec.Process.Terminal = false
-	if hasProgram(spec, cells.InitPath) {
-		base := uint32(0)
-		if ids := spec.Linux.UIDMappings; len(ids) > 0 {
-			base = ids[0].HostID
-		}
-		if err := findCommand(int(task.Pid()), spec.Process, base); err != nil {
-			return 0, "", newStartError(cells.Spec{GUID: guid, Args: args}, err)
-		}
-		spec.Process.Args = slices.Concat([]string{cells.InitPath, "-check", "--"}, args)
+		return 0, "", err
 	}
 
-	p, err := task.Exec(ctx, out.id, spec.Process, func(string) (cio.IO, error) { return out, nil })
-	if err != nil {
-		return 0, "", fmt.Errorf("exec in container %s: %w", guid, err)
+	var out tailBuffer
+	cmd := exec.CommandContext(ctx, filepath.Join(r.cfg.Bin, runcName),
+		"--root", r.runcDir(), "--log", "/dev/null", "exec", "--process", "/dev/stdin", guid)
+	cmd.Env = []string{"GOMAXPROCS=1"}
+	cmd.Stdin = bytes.NewReader(description) // it has the container's variables, so it mustn't be in a file
+	cmd.Stdout = &out
+	cmd.Stderr = &out
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C only ends lattice
+	cmd.WaitDelay = execKillTimeout
+	cmd.Cancel = func() error { // runc passes signals on, and at the first, lattice-init kills all that belongs to the command
+		return errors.Join(cmd.Process.Signal(syscall.SIGTERM), cmd.Process.Signal(syscall.SIGCONT))
 	}
 
-	code, err = waitForExec(ctx, p, cells.Spec{GUID: guid, Args: args})
-	return code, out.text(), err
+	err = cmd.Run()
+	output = string(out.tail)
+	exit, hasExited := errors.AsType[*exec.ExitError](err)
+	if ctx.Err() != nil || !hasExited || !exit.Exited() {
+		return 0, output, err
+	}
+	if reason, failed := strings.CutPrefix(output, runcFailure); failed && exit.ExitCode() == runcFailed {
+		return 0, "", errors.New(reason)
+	}
+	return exit.ExitCode(), output, nil
 }
 
-// waitForExec starts p and waits for the exit, killing p when ctx ends.
-func waitForExec(ctx context.Context, p client.Process, s cells.Spec) (code int, err error) {
-	defer func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), execKillTimeout)
-		defer cancel()
-		// Anything left after the timeout is removed with the container.
-		if _, derr := p.Delete(ctx); derr != nil && !errdefs.IsNotFound(derr) && ctx.Err() == nil && err == nil {
-			err = fmt.Errorf("exec in container %s: %w", s.GUID, derr)
-		}
-	}()
-
-	// Independent of ctx, because the exit of a killed process must be seen as
-	// well.
-	wctx, stop := context.WithCancel(context.WithoutCancel(ctx))
-	defer stop()
-
-	ended, err := p.Wait(wctx)
+// syncProcess returns the description of the process for ExecSync.
+func (r *Runtime) syncProcess(ctx context.Context, guid string, args []string) (*specs.Process, error) {
+	c, err := r.client.LoadContainer(ctx, guid)
 	if err != nil {
-		return 0, fmt.Errorf("exec in container %s: %w", s.GUID, err)
-	}
-
-	sctx, cancel := context.WithTimeout(wctx, cleanupTimeout) // after a cancellation, it might run and never be killed
-	defer cancel()
-
-	if err := p.Start(sctx); err != nil {
-		return 0, newStartError(s, err)
-	}
-
-	select {
-	case e := <-ended:
-		if err := e.Error(); err != nil {
-			return 0, fmt.Errorf("exec in container %s: %w", s.GUID, err)
-		}
-		return int(e.ExitCode()), nil
-	case <-ctx.Done():
-	}
-
-	// at the first signal, lattice-init kills all that belongs to the command
-	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
-		kctx, cancel := context.WithTimeout(wctx, execKillTimeout/2)
-		if err := p.Kill(kctx, sig); err == nil {
-			select {
-			case <-ended:
-			case <-kctx.Done():
-			}
-		}
-		cancel()
-	}
-
-	return 0, fmt.Errorf("exec in container %s: %w", s.GUID, ctx.Err())
-}
-
-// execOutput is a FIFO for the stdout and stderr of an exec. It keeps the last
-// part.
-type execOutput struct {
-	id   string
-	path string
-	fifo *os.File
-	read chan struct{} // closed when the reader has finished
-	tail []byte        // owned by the reader until read is closed
-}
-
-func newExecOutput(dir string) (*execOutput, error) {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
 
-	o := &execOutput{id: "exec-" + rand.Text(), read: make(chan struct{})}
-	o.path = filepath.Join(dir, o.id)
-	if err := syscall.Mkfifo(o.path, 0o600); err != nil {
-		return nil, fmt.Errorf("create %s: %w", o.path, err)
-	}
-
-	// Also open it for writing, or the reader would see EOF before the first
-	// writer.
-	f, err := os.OpenFile(o.path, os.O_RDWR|syscall.O_NONBLOCK, 0)
+	spec, err := r.fullSpec(ctx, c)
 	if err != nil {
-		return nil, errors.Join(err, os.Remove(o.path))
+		return nil, err
 	}
 
-	o.fifo = f
-	go o.readAll()
-	return o, nil
-}
-
-func (o *execOutput) readAll() {
-	defer close(o.read)
-	buf := make([]byte, 8<<10)
-	for {
-		n, err := o.fifo.Read(buf)
-		o.appendTail(buf[:n])
-		if err != nil {
-			return
-		}
-	}
-}
-
-func (o *execOutput) appendTail(b []byte) {
-	o.tail = append(o.tail, b...)
-	if cut := len(o.tail) - maxOutput; cut > 0 {
-		o.tail = append(o.tail[:0], o.tail[cut:]...)
-	}
-}
-
-// text stops the reader and returns the output. The shim has written everything
-// by the time the exec is deleted.
-func (o *execOutput) text() string {
-	_ = o.fifo.SetReadDeadline(time.Now()) // a FIFO opened this way always supports deadlines
-	<-o.read
-
-	// The deadline may have stopped the reader too early: read the rest.
-	if raw, err := o.fifo.SyscallConn(); err == nil {
-		buf := make([]byte, 8<<10)
-		_ = raw.Control(func(fd uintptr) {
-			for {
-				n, err := syscall.Read(int(fd), buf)
-				if n <= 0 || err != nil {
-					return
-				}
-				o.appendTail(buf[:n])
-			}
-		})
+	p := execSpec(spec, cells.Command{Args: args})
+	if !hasProgram(spec, cells.InitPath) {
+		return p, nil
 	}
 
-	return string(o.tail)
+	pid, err := r.mainPID(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+
+	base := uint32(0)
+	if ids := spec.Linux.UIDMappings; len(ids) > 0 {
+		base = ids[0].HostID
+	}
+	if err := findCommand(pid, p, base); err != nil {
+		return nil, err
+	}
+
+	p.Args = slices.Concat([]string{cells.InitPath, "-check", "--"}, args)
+	return p, nil
 }
 
-// discard stops the reader and deletes the FIFO.
-func (o *execOutput) discard() {
-	_ = os.Remove(o.path)
-	_ = o.fifo.Close()
-	<-o.read
+// mainPID returns the host's PID of a container's first process, which may have ended.
+func (r *Runtime) mainPID(ctx context.Context, c client.Container) (int, error) {
+	pid, err := runc.ReadPidFile(filepath.Join(r.bundleDir(), c.ID(), "init.pid"))
+	if !errors.Is(err, fs.ErrNotExist) {
+		return pid, err
+	}
+
+	task, err := c.Task(ctx, nil) // an external containerd keeps its bundles elsewhere
+	if err != nil {
+		return 0, err
+	}
+	return int(task.Pid()), nil
 }
 
-// These methods implement cio.IO. The client calls the last three before all
-// output was read.
+// hasNoProcesses reports whether a container is known to have ended, or not to have started.
+func (r *Runtime) hasNoProcesses(guid string) bool {
+	pids, err := r.processes(guid)
+	return err == nil && len(pids) == 0
+}
 
-func (o *execOutput) Config() cio.Config { return cio.Config{Stdout: o.path, Stderr: o.path} }
-func (o *execOutput) Cancel()            {}
-func (o *execOutput) Wait()              {}
-func (o *execOutput) Close() error       { return nil }
+// A tailBuffer keeps the last maxOutput bytes that were written to it.
+type tailBuffer struct{ tail []byte }
+
+func (b *tailBuffer) Write(p []byte) (int, error) {
+	b.tail = append(b.tail, p...)
+	if cut := len(b.tail) - maxOutput; cut > 0 {
+		b.tail = append(b.tail[:0], b.tail[cut:]...)
+	}
+	return len(p), nil
+}

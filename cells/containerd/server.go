@@ -211,7 +211,7 @@ func (s *server) init(ctx context.Context, reg plugin.Registration, root, state 
 	}
 }
 
-// listen opens the socket that receives events from the shims.
+// listen opens the socket that receives events from shims. Only those that have run since version 0.3.0 send any.
 func (s *server) listen(ctx context.Context, path string) error {
 	srv, err := ttrpc.NewServer(ttrpc.WithServerHandshaker(ttrpc.UnixSocketRequireSameUser()))
 	if err != nil {

@@ -279,8 +279,11 @@ func (p *shimPool) startShim() (*sharedShim, error) {
 	cmd := exec.Command(p.program, "-namespace", namespace, "-id", id, "-address", p.server.address)
 	cmd.Dir = p.dir
 	cmd.ExtraFiles = []*os.File{socket}
-	cmd.Env = append(os.Environ(), "TTRPC_ADDRESS="+p.server.events, "GOMAXPROCS=1") // saves memory
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}                            // Ctrl-C only ends lattice
+	cmd.Env = append(os.Environ(),
+		"GOMAXPROCS=1",           // saves memory
+		"XDG_RUNTIME_DIR="+p.dir, // or the file that describes a command to runc, with its variables, would be in /tmp
+	)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C only ends lattice
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -38,8 +37,8 @@ func (r *Runtime) memoryUsage(guid string) (int64, error) {
 		return 0, err
 	}
 
-	stat, err := os.ReadFile(r.cgroupFile(guid, "memory", "memory.stat"))
-	return max(0, used-spareCache(string(stat))), err
+	stat, err := readCgroupFile(r.cgroupFile(guid, "memory", "memory.stat"))
+	return max(0, used-spareCache(stat)), err
 }
 
 // spareCache returns the bytes of page cache that a cgroup can do without, given its memory.stat of cgroup v1 or v2.

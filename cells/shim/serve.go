@@ -13,7 +13,6 @@ import (
 
 	taskapi "github.com/containerd/containerd/api/runtime/task/v3"
 	"github.com/containerd/containerd/v2/pkg/namespaces"
-	"github.com/containerd/containerd/v2/pkg/shim"
 	"github.com/containerd/containerd/v2/pkg/shutdown"
 	"github.com/containerd/containerd/v2/pkg/sys/reaper"
 	"github.com/containerd/log"
@@ -24,8 +23,10 @@ import (
 const (
 	listenerFD = 3 // the socket that the cell has opened for the shim
 
-	// These two are containerd's values.
-	gcPercent = 40
+	// With gcPercent, the first collection comes when the heap has 2.8 MB. The collector's own tables take 1.3 MB from then on, so a
+	// shim with one container is smallest if that never happens.
+	gcPercent = 70
+
 	trimDelay = 30 * time.Second // from a request until unused memory is returned
 )
 
@@ -52,13 +53,8 @@ func serve(namespace string) error {
 		return err
 	}
 
-	publisher, err := shim.NewPublisher(os.Getenv("TTRPC_ADDRESS"))
-	if err != nil {
-		return err
-	}
-
 	ctx, stopper := shutdown.WithShutdown(namespaces.WithNamespace(context.Background(), namespace))
-	service, err := newTaskService(ctx, publisher, stopper)
+	service, err := newTaskService(ctx, stopper)
 	if err != nil {
 		return err
 	}
@@ -98,7 +94,12 @@ func trimAfterRequests() ttrpc.UnaryServerInterceptor {
 		if !planned.Swap(true) {
 			time.AfterFunc(trimDelay, func() {
 				planned.Store(false)
-				debug.FreeOSMemory()
+
+				var stats debug.GCStats
+				debug.ReadGCStats(&stats)
+				if stats.NumGC > 0 { // see gcPercent
+					debug.FreeOSMemory()
+				}
 			})
 		}
 		return method(ctx, unmarshal)

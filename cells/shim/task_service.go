@@ -8,11 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/containerd/containerd/api/events"
 	taskapi "github.com/containerd/containerd/api/runtime/task/v3"
 	"github.com/containerd/containerd/api/types/runc/options"
 	"github.com/containerd/containerd/v2/cmd/containerd-shim-runc-v2/task"
-	"github.com/containerd/containerd/v2/pkg/shim"
+	"github.com/containerd/containerd/v2/core/events"
 	"github.com/containerd/containerd/v2/pkg/shutdown"
 	runc "github.com/containerd/go-runc"
 	"github.com/containerd/log"
@@ -34,14 +33,20 @@ type taskService struct {
 	loggers map[string]*logger // by container ID, from the beginning of Create to the end of Delete
 }
 
-func newTaskService(ctx context.Context, publisher shim.Publisher, stopper shutdown.Service) (s *taskService, err error) {
+func newTaskService(ctx context.Context, stopper shutdown.Service) (s *taskService, err error) {
 	warmUp()
 	s = &taskService{stopper: stopper, loggers: map[string]*logger{}}
-	s.TTRPCTaskService, err = task.NewTaskService(ctx, publisher, stopper)
+	s.TTRPCTaskService, err = task.NewTaskService(ctx, noEvents{}, stopper)
 	runc.Monitor = monitor{runc.Monitor, s.logger} // NewTaskService has set it
 	s.delayExitSignals()
 	return s, err
 }
+
+// noEvents is a publisher that discards containerd's events. The cell subscribes to none, and each would take a request.
+type noEvents struct{}
+
+func (noEvents) Publish(context.Context, string, events.Event) error { return nil }
+func (noEvents) Close() error                                        { return nil }
 
 // warmUp does what Go and protobuf put off until the first container: a spare shim has time.
 func warmUp() {
@@ -49,7 +54,7 @@ func warmUp() {
 		p.Release()
 	}
 	for _, m := range []proto.Message{
-		&ttrpc.Request{}, &ttrpc.Response{}, &options.Options{}, &events.TaskCreate{}, &events.TaskStart{},
+		&ttrpc.Request{}, &ttrpc.Response{}, &options.Options{},
 		&taskapi.CreateTaskRequest{}, &taskapi.CreateTaskResponse{}, &taskapi.StartRequest{}, &taskapi.StartResponse{},
 	} {
 		proto.Size(m)
