@@ -33,6 +33,8 @@ const (
 func (in *instance) enforceDiskQuota(ctx context.Context, s *lifecycle.State) error {
 	a := &s.Assignment.App
 	warned := false
+	var last int64 // bytes
+	changedAt := time.Now()
 	for d := firstDiskScanDelay; backoff.Sleep(ctx, health.Jitter(d)) && in.awaitAwake(ctx); {
 		used, took, err := in.scanDisk(ctx, s.GUID)
 		switch {
@@ -48,7 +50,12 @@ func (in *instance) enforceDiskQuota(ctx context.Context, s *lifecycle.State) er
 				return err
 			}
 		} // other errors: the container is ending, or the next scan will succeed
-		d = nextDiskScan(took, a.DiskMB > 0)
+
+		if used != last {
+			last = used
+			changedAt = time.Now()
+		}
+		d = nextDiskScan(took, time.Since(changedAt), a.DiskMB > 0)
 	}
 
 	return ctx.Err()
@@ -71,11 +78,11 @@ func (in *instance) scanDisk(ctx context.Context, guid string) (used int64, took
 	return used, time.Since(start), err
 }
 
-// nextDiskScan returns how long to wait after a scan that took the given time.
-func nextDiskScan(took time.Duration, limited bool) time.Duration {
+// nextDiskScan returns how long to wait after a scan that took the given time, if the result has been the same for so long.
+func nextDiskScan(took, unchanged time.Duration, limited bool) time.Duration {
 	least, most := minDiskScanInterval, maxDiskScanInterval
 	if !limited {
-		least = unlimitedDiskScanInterval
+		least = max(unlimitedDiskScanInterval, 2*unchanged)
 		most = maxUnlimitedScanInterval
 	}
 	return min(max(took*diskScanPauseFactor, least), most)

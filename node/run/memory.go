@@ -17,8 +17,9 @@ import (
 const (
 	trimInterval  = 5 * time.Second
 	trimThreshold = 8 << 20  // bytes of free heap
-	idleBytes     = 1 << 20  // allocated in a trimInterval, up to which the process counts as idle
+	idleBytes     = 4 << 20  // allocated in a trimInterval, up to which the process counts as idle
 	maxTrimPause  = 12       // rounds between two trims of the executable while the process stays idle
+	idlePercent   = 40       // see gcPercent
 	maxGarbage    = 24 << 20 // bytes, see gcPercent
 
 	// Limits for a small heap under load; see gcPercent.
@@ -75,10 +76,15 @@ func busyGarbage(recent uint64) uint64 { return min(recent/busyCollections, maxB
 // half the size: that keeps bursts quick, and causes less fragmentation than doubling.
 //
 // Under a load such as a flood of log lines, a small heap doubles several times a second, and each collection delays all other
-// work. Such a heap may grow by busyGarbage instead.
+// work. Such a heap may grow by busyGarbage instead. While the process is idle, collections are rare anyway, and the heap
+// may only grow by idlePercent.
 func gcPercent(live, recent uint64) int {
 	percentOfLive := func(bytes uint64) int { return int(100 * bytes / max(live, 1<<20)) }
 	usual := min(max(percentOfLive(max(maxGarbage, min(recent, live/2))), 15), 100)
+	if recent < idleBytes {
+		return min(usual, idlePercent)
+	}
+
 	busy := min(percentOfLive(busyGarbage(recent)), maxBusyPercent)
 	return max(usual, busy)
 }

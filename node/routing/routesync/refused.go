@@ -26,6 +26,9 @@ func (p *PrivateNetwork) logRefused(ctx context.Context) error {
 		if err != nil {
 			p.log.Warn("can't log refused connections", "err", err)
 		}
+		if len(all) == 0 {
+			continue
+		}
 
 		from := p.routes.localByAddress()
 		lines := map[string]int{}
