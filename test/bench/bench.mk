@@ -3,7 +3,7 @@
 ##@ Benchmarks
 
 .PHONY: bench
-bench: bench-start bench-images bench-network bench-logs bench-router bench-scheduler bench-scale bench-failover bench-compose bench-deploy bench-volumes bench-backups bench-sleep bench-forks bench-rewind ## run all benchmarks
+bench: bench-start bench-images bench-network bench-logs bench-router bench-scheduler bench-scale bench-failover bench-compose bench-idle bench-deploy bench-volumes bench-backups bench-sleep bench-forks bench-rewind ## run all benchmarks
 
 # An older revision to compare with: make bench-router BASE=c70caecc
 BASE_DIR = $(CACHE)/base/$(BASE)
@@ -30,6 +30,11 @@ bench-network: build ## throughput and latency between apps, beside the bare net
 .PHONY: bench-compose
 bench-compose: docker build ## up, restart, run and down of five services, beside Docker Compose
 	@test/bench/compose.sh bin/lattice $(DOCKER) $(ROUNDS)
+
+# One round takes 15 minutes.
+.PHONY: bench-idle
+bench-idle: docker build ## what a quiet cluster costs in CPU time, memory and writes, beside Docker; ROUNDS=3 gives medians
+	@test/bench/idle.sh bin/lattice $(DOCKER) $(ROUNDS)
 
 .PHONY: bench-deploy
 bench-deploy: docker build ## a one-line change from git push to the new answer, beside docker compose up -d --build
