@@ -36,7 +36,8 @@ func serveProfiles(ctx context.Context, socket string, log *slog.Logger) {
 	server := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}
 	context.AfterFunc(ctx, func() { server.Close() })
 
-	if err := servePrivately(server, socket); ctx.Err() == nil {
+	err := servePrivately(server, socket)
+	if ctx.Err() == nil {
 		log.Warn("can't serve profiles", "socket", socket, "err", err)
 	}
 	<-ctx.Done()
