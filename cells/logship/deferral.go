@@ -1,9 +1,12 @@
 package logship
 
 import (
+	"context"
+	"os"
 	"sync"
 	"time"
 
+	"lattice/internal/backoff"
 	"lattice/internal/notify"
 )
 
@@ -69,4 +72,78 @@ func (d *Deferral) end() {
 		close(d.caughtUp)
 		d.caughtUp = nil
 	}
+}
+
+// deferLines returns when the deferred lines are due: at the next scan, for a reader, or because they're becoming many.
+func (s *shipperState) deferLines(ctx context.Context) {
+	deferred := map[string]time.Time{} // by GUID: when a segment was last added to the log, or deleted
+	for due := false; !due; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.Deferral.wanted:
+			due = true
+		case now := <-time.After(backoff.UntilTick(pollInterval)):
+			due = !now.Before(s.nextScan) || !s.setChangesAside(deferred) || s.hasNewSegments(deferred)
+		}
+	}
+
+	for guid := range deferred {
+		t := s.logs[guid]
+		t.watched = s.watcher.add(guid) == nil // before reading it, so that no change is missed
+		s.enqueue(t)
+	}
+	s.resumed = time.Now()
+}
+
+// setChangesAside adds the logs that have changed to deferred. They aren't watched meanwhile, or each line would wake the process.
+// The result is false if a change can't wait.
+func (s *shipperState) setChangesAside(deferred map[string]time.Time) bool {
+	names, all := s.watcher.changes()
+	canWait := !all
+	if all {
+		s.watcher.mark("", true)
+	}
+
+	for name := range names {
+		if _, isDeferred := deferred[name]; isDeferred {
+			continue
+		}
+
+		changedAt, ok := s.unwatch(name)
+		if !ok {
+			s.watcher.mark(name, false)
+			canWait = false
+			continue
+		}
+		deferred[name] = changedAt
+	}
+	return canWait
+}
+
+// unwatch stops watching a known log whose new lines are all in one segment, and returns the time of its directory.
+func (s *shipperState) unwatch(guid string) (changedAt time.Time, ok bool) {
+	t := s.logs[guid]
+	if t == nil {
+		return time.Time{}, false
+	}
+
+	info, err := os.Stat(t.reader.dir)
+	if err != nil {
+		return time.Time{}, false
+	}
+	if next, err := t.reader.nextSegment(); err != nil || next != 0 {
+		return time.Time{}, false
+	}
+	return info.ModTime(), s.watcher.remove(guid) == nil
+}
+
+// hasNewSegments reports whether a deferred log has begun another segment. One that grows this fast could drop lines before the next scan.
+func (s *shipperState) hasNewSegments(deferred map[string]time.Time) bool {
+	for guid, changedAt := range deferred {
+		if info, err := os.Stat(s.logs[guid].reader.dir); err != nil || !info.ModTime().Equal(changedAt) {
+			return true
+		}
+	}
+	return false
 }

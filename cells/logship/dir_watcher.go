@@ -17,6 +17,9 @@ type Watcher interface {
 	// Add starts to watch a directory. It can be called during Run.
 	Add(dir string) error
 
+	// Remove stops watching a directory. It can be called during Run.
+	Remove(dir string) error
+
 	// Run calls changed for each entry that changes, until ctx is done. An empty path means that changes were missed.
 	Run(ctx context.Context, changed func(path string))
 
@@ -47,13 +50,12 @@ func (w kernelWatcher) Run(ctx context.Context, changed func(path string)) {
 // A dirWatcher detects changes in the subdirectories of root. The kernel's event queue is always drained; if the queue
 // overflows anyway, the watcher reports that anything may have changed.
 type dirWatcher struct {
-	root   string
-	fs     Watcher
-	wake   notify.Signal // something has changed
-	urgent notify.Signal // there may be more to it than a few lines, so it mustn't be deferred
+	root string
+	fs   Watcher
+	wake notify.Signal
 
-	mu       sync.Mutex        // guards the fields below
-	dirty    map[string]string // by subdirectory: the path that has changed last
+	mu       sync.Mutex // guards the fields below
+	dirty    map[string]bool
 	allDirty bool
 }
 
@@ -73,50 +75,46 @@ func newDirWatcher(root string, watch func() (Watcher, error), log *slog.Logger)
 	if err := fs.Add(root); err != nil {
 		return nil, errors.Join(err, fs.Close())
 	}
-
-	w := &dirWatcher{root: root, fs: fs, wake: notify.NewSignal(), urgent: notify.NewSignal(), dirty: map[string]string{}, allDirty: true}
-	return w, nil
+	return &dirWatcher{root: root, fs: fs, wake: notify.NewSignal(), dirty: map[string]bool{}, allDirty: true}, nil
 }
 
 // run collects events until ctx is done.
-func (w *dirWatcher) run(ctx context.Context) { w.fs.Run(ctx, w.mark) }
+func (w *dirWatcher) run(ctx context.Context) {
+	w.fs.Run(ctx, func(path string) {
+		dir := filepath.Dir(path)
+		if dir == w.root {
+			dir = path
+		}
+		w.mark(filepath.Base(dir), path == "")
+	})
+}
 
 // add starts watching a subdirectory.
 func (w *dirWatcher) add(name string) error { return w.fs.Add(filepath.Join(w.root, name)) }
 
-// mark records the change of a subdirectory, or of a file in it. An empty path stands for all subdirectories.
-func (w *dirWatcher) mark(path string) {
-	dir := filepath.Dir(path)
-	isWholeDir := dir == w.root
-	if isWholeDir {
-		dir = path
-	}
-	name := filepath.Base(dir)
+// remove stops watching a subdirectory.
+func (w *dirWatcher) remove(name string) error { return w.fs.Remove(filepath.Join(w.root, name)) }
 
+// mark records a change in a subdirectory, or in all of them.
+func (w *dirWatcher) mark(name string, all bool) {
 	w.mu.Lock()
-	earlier, wasDirty := w.dirty[name]
-	if path == "" {
+	if all {
 		w.allDirty = true
 	} else {
-		w.dirty[name] = path
+		w.dirty[name] = true
 	}
 	w.mu.Unlock()
-
 	w.wake.Notify()
-	hasNewSegment := wasDirty && earlier != path // a log that grows this fast could drop lines before the next scan
-	if path == "" || isWholeDir || hasNewSegment {
-		w.urgent.Notify()
-	}
 }
 
-// changes returns the subdirectories that may have changed since the last call, as the keys of names. all
+// changes returns the subdirectories that may have changed since the last call. all
 // means that any of them may have.
-func (w *dirWatcher) changes() (names map[string]string, all bool) {
+func (w *dirWatcher) changes() (names map[string]bool, all bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	names = w.dirty
 	all = w.allDirty
-	w.dirty = map[string]string{}
+	w.dirty = map[string]bool{}
 	w.allDirty = false
 	return names, all
 }

@@ -116,7 +116,7 @@ func (s *shipperState) awaitWork(ctx context.Context, poll *time.Timer) {
 	if s.isCaughtUp() {
 		s.Deferral.end()
 		if s.Deferral.begin() {
-			s.awaitEndOfDeferral(ctx)
+			s.deferLines(ctx)
 			return
 		}
 	}
@@ -128,17 +128,6 @@ func (s *shipperState) awaitWork(ctx context.Context, poll *time.Timer) {
 	case <-s.watcher.wake:
 		backoff.Sleep(ctx, batchDelay)
 	}
-}
-
-// awaitEndOfDeferral returns when the deferred lines are due.
-func (s *shipperState) awaitEndOfDeferral(ctx context.Context) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(time.Until(s.nextScan)):
-	case <-s.Deferral.wanted:
-	case <-s.watcher.urgent:
-	}
-	s.resumed = time.Now()
 }
 
 // isCaughtUp reports whether the watcher will report all lines that are left to deliver, given that the queue is empty.

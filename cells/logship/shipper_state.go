@@ -172,8 +172,8 @@ func (s *shipperState) readBatch(batch []app.LogLine) (_ []app.LogLine, from []*
 		read := sizeOf(batch[n:])
 		size += read
 		if behind || read >= share/2 {
-			dir := t.reader.dir
-			t.ahead = startReadAhead(*t.reader, share, func() { s.watcher.mark(dir) })
+			guid := t.reader.ID().GUID
+			t.ahead = startReadAhead(*t.reader, share, func() { s.watcher.mark(guid, false) })
 		}
 
 		from = append(from, t)

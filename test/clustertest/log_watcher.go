@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"io/fs"
 	"path/filepath"
 	"sync"
 	"time"
@@ -41,6 +42,20 @@ func (w *pollingWatcher) Add(dir string) error {
 	return err
 }
 
+func (w *pollingWatcher) Remove(dir string) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	for wd, watched := range w.dirs {
+		if watched == dir {
+			delete(w.dirs, wd)
+			_, err := unix.InotifyRmWatch(w.fd, uint32(wd))
+			return err
+		}
+	}
+	return fs.ErrNotExist
+}
+
 func (w *pollingWatcher) Run(ctx context.Context, changed func(path string)) {
 	buf := make([]byte, 64<<10)
 	for backoff.Tick(ctx, logPollInterval) {
@@ -54,8 +69,11 @@ func (w *pollingWatcher) Run(ctx context.Context, changed func(path string)) {
 		for binary.Read(events, binary.NativeEndian, &event) == nil {
 			name := unix.ByteSliceToString(events.Next(int(event.Len)))
 			w.mu.Lock()
-			dir := w.dirs[int(event.Wd)] // after an overflow, both are empty
+			dir, isWatched := w.dirs[int(event.Wd)] // after an overflow, both are empty
 			w.mu.Unlock()
+			if !isWatched && event.Mask&unix.IN_Q_OVERFLOW == 0 {
+				continue
+			}
 			changed(filepath.Join(dir, name))
 		}
 	}
