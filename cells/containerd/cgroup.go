@@ -90,6 +90,7 @@ func cgroupNumber(file string) (int64, error) {
 // removeCgroup deletes what is left of the container's cgroup in all
 // hierarchies.
 func (r *Runtime) removeCgroup(guid string) error {
+	defer r.usages.Delete(guid)
 	return removeCgroupDirs(filepath.Join(cgroupRoot, r.id, guid))
 }
 

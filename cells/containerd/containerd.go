@@ -86,6 +86,7 @@ type Runtime struct {
 	checking       sync.Mutex   // held while an unpacked layer is checked
 	scanning       sync.Mutex   // held while all blobs are checked; guards blobsDropped
 	blobsDropped   time.Time    // when damaged blobs were last deleted
+	usages         sync.Map     // by GUID: measuredUsage
 	intactLayers   sync.Map     // by chain ID, see dropDamagedLayers
 	intactBlobs    sync.Map     // by digest.Digest, see checkBlob
 	awaitingClient sync.Map     // by GUID: *attachment, see attachEarly

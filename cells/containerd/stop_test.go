@@ -3,6 +3,7 @@ package containerd_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -246,6 +247,35 @@ func TestExecSync(t *testing.T) {
 	}
 	if took := time.Since(begin); took > time.Minute { // it would sleep for an hour
 		t.Errorf("took %v, must be killed when ctx ends", took)
+	}
+}
+
+// Usage only reads the memory again once the container has run.
+func TestUsageFollowsAQuietContainer(t *testing.T) {
+	tier.Integration(t)
+	r := open(t, config(t))
+	start(t, r, "quiet", nil, "run")
+	before, err := r.Usage(t.Context(), "quiet")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	const files, size = 30, 100_000
+	for i := range files {
+		write := []string{"/bin/app", "write", fmt.Sprint("/dev/shm/", i), strings.Repeat("x", size)}
+		if code, out, err := r.ExecSync(t.Context(), "quiet", write); code != 0 || err != nil {
+			t.Fatal(code, out, err)
+		}
+	}
+	if after, err := r.Usage(t.Context(), "quiet"); err != nil || after.MemoryBytes < files*size || after.CPU <= before.CPU {
+		t.Errorf("got %+v after %+v: %v", after, before, err)
+	}
+
+	if err := r.Remove(t.Context(), "quiet"); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := r.Usage(t.Context(), "quiet"); !errors.Is(err, app.ErrNotFound) {
+		t.Errorf("after its removal: got %v, want ErrNotFound", err)
 	}
 }
 

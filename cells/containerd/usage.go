@@ -13,10 +13,27 @@ import (
 	"lattice/cells"
 )
 
-// Usage returns the current resource usage of the container.
+// maxUsageAge limits how long the memory of a container that doesn't run is taken to be the same. Only the kernel can change it
+// meanwhile, by taking pages away.
+const maxUsageAge = time.Minute
+
+// A measuredUsage is the last complete measurement of a container.
+type measuredUsage struct {
+	cells.Usage
+	at time.Time
+}
+
+// Usage returns the current resource usage of the container. If it has used no CPU time since the last call, it can't have
+// allocated memory or lost a process either, which saves reading the other files.
 func (r *Runtime) Usage(_ context.Context, guid string) (cells.Usage, error) {
-	mem, err1 := r.memoryUsage(guid)
-	cpu, err2 := r.cpuTime(guid)
+	cpu, err1 := r.cpuTime(guid)
+	if last, ok := r.usages.Load(guid); ok && err1 == nil {
+		if last := last.(measuredUsage); last.CPU == cpu && time.Since(last.at) < maxUsageAge {
+			return last.Usage, nil
+		}
+	}
+
+	mem, err2 := r.memoryUsage(guid)
 	err := errors.Join(err1, err2)
 	if errors.Is(err, fs.ErrNotExist) {
 		return cells.Usage{}, fmt.Errorf("container %s is not running: %w", guid, app.ErrNotFound)
@@ -26,7 +43,9 @@ func (r *Runtime) Usage(_ context.Context, guid string) (cells.Usage, error) {
 	}
 
 	oom, _ := r.oom(guid) // the container has just ended, or the kernel doesn't count kills
-	return cells.Usage{MemoryBytes: mem, CPU: cpu, OOM: oom}, nil
+	usage := cells.Usage{MemoryBytes: mem, CPU: cpu, OOM: oom}
+	r.usages.Store(guid, measuredUsage{usage, time.Now()})
+	return usage, nil
 }
 
 // memoryUsage excludes the page cache, except for files that processes have mapped. Without a memory limit, the cache

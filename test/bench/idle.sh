@@ -22,7 +22,8 @@ declare -A workloads=(
 
 dir=$(mktemp -d -t lattice-idle-XXXXXX)
 chmod 755 "$dir"
-trap '"$site" remove "$dir/docker"; "$site" remove "$dir/lattice"; rm -rf "$dir"' EXIT
+remove_sites() { "$site" remove "$dir/docker" && "$site" remove "$dir/lattice"; }
+trap 'remove_sites && rm -rf "$dir"' EXIT
 trap 'exit 1' INT TERM
 "$site" docker "$dir/docker" "$2"
 "$site" lattice "$dir/lattice" "$1" 1
@@ -92,6 +93,7 @@ for _ in $(seq "$rounds"); do
 		measure $workload
 	done
 done
+remove_sites
 
 jq --raw-input --null-input --compact-output '
 	def median: sort | .[length / 2 | floor] | . * 100 | round / 100;
