@@ -137,7 +137,7 @@ var importers = map[string]string{
 	"github.com/caddyserver/certmagic":      "router/certs",
 	"github.com/netresearch/go-cron":        "scheduler/cron",
 	"charm.land/":                           "cli/tui",
-	"github.com/chromedp/":                  "test/e2e",
+	"github.com/chromedp/":                  "test/e2e test/bench/growth",
 	"filippo.io/age":                        "node/replica/backup store/volumebackup",
 	"github.com/coder/websocket":            "api/client api/wsconn",
 	"github.com/tg123/go-htpasswd":          "router",

@@ -3,7 +3,7 @@
 ##@ Benchmarks
 
 .PHONY: bench
-bench: bench-start bench-images bench-network bench-logs bench-router bench-scheduler bench-scale bench-failover bench-compose bench-idle bench-deploy bench-volumes bench-backups bench-sleep bench-forks bench-rewind ## run all benchmarks
+bench: bench-start bench-images bench-network bench-logs bench-router bench-scheduler bench-scale bench-failover bench-compose bench-idle bench-deploy bench-volumes bench-backups bench-sleep bench-forks bench-rewind bench-growth ## run all benchmarks
 
 # An older revision to compare with: make bench-router BASE=c70caecc
 BASE_DIR = $(CACHE)/base/$(BASE)
@@ -123,6 +123,13 @@ bench-rewind: build ## what point-in-time recovery costs PostgreSQL, how fast it
 	@tool/apt-install btrfs-progs postgresql busybox-static zstd
 	$(GO) build -o bin/bench-rewind ./test/bench/rewind
 	@bin/bench-rewind $(ARGS)
+
+# An older build: make bench-growth ARGS='-lattice PATH'
+.PHONY: bench-growth
+bench-growth: docker build ## CPU time of a deploy and of a dashboard page beside 60 silent projects; of ltc's start beside docker's
+	@tool/apt-install chromium busybox-static
+	$(GO) build -o bin/bench-growth ./test/bench/growth
+	@bin/bench-growth -docker $(DOCKER)/usr/bin/docker $(ARGS)
 
 .PHONY: bench-router
 bench-router: $(if $(BASE),$(BASE_DIR)/bin/bench-router) ## the router beside nginx, HAProxy, Caddy and httputil.ReverseProxy

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // Quantile returns the smallest value that more than the share q (0 to 1) of the values don't exceed, the largest for q
@@ -47,4 +49,22 @@ func CPUTime(pids ...int) (sum time.Duration, err error) {
 	}
 
 	return sum, nil
+}
+
+// ExactCPUTime is like CPUTime, but exact for the process itself: an idle shim doesn't use 10 ms in minutes.
+func ExactCPUTime(pid int) (time.Duration, error) {
+	var own unix.Timespec
+	if err := unix.ClockGettime(int32(^pid<<3|2), &own); err != nil { // the ID that clock_getcpuclockid(3) returns
+		return 0, fmt.Errorf("CPU time of process %d: %w", pid, err)
+	}
+
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	if err != nil {
+		return 0, err
+	}
+
+	fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
+	var user, system time.Duration // of its children, in ticks
+	_, err = fmt.Sscan(fields[13]+" "+fields[14], &user, &system)
+	return time.Duration(own.Nano()) + (user+system)*10*time.Millisecond, err
 }

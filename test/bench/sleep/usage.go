@@ -3,8 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -41,7 +39,7 @@ func (m *machine) memory(ctx context.Context, apps []target) (map[string]float64
 func (m *machine) watchCPU() (func() (map[string]float64, error), error) {
 	before := map[int]time.Duration{}
 	for pid := range lab.Processes(m.pid) {
-		if used, err := cpuTime(pid); err == nil {
+		if used, err := lab.ExactCPUTime(pid); err == nil {
 			before[pid] = used
 		} else if pid == m.pid {
 			return nil, err
@@ -51,29 +49,11 @@ func (m *machine) watchCPU() (func() (map[string]float64, error), error) {
 	return func() (map[string]float64, error) {
 		sums := map[string]float64{}
 		for pid, name := range lab.Processes(m.pid) {
-			if used, err := cpuTime(pid); err == nil { // otherwise the process has ended, and counts for the parent
+			if used, err := lab.ExactCPUTime(pid); err == nil { // otherwise the process has ended, and counts for the parent
 				sums[name] += milliseconds(used - before[pid])
 			}
 		}
-		_, err := cpuTime(m.pid)
+		_, err := lab.ExactCPUTime(m.pid)
 		return sums, err
 	}, nil
-}
-
-// cpuTime is like lab.CPUTime, but exact for the process itself: an idle shim doesn't use 10 ms in minutes.
-func cpuTime(pid int) (time.Duration, error) {
-	var own unix.Timespec
-	if err := unix.ClockGettime(int32(^pid<<3|2), &own); err != nil { // the ID that clock_getcpuclockid(3) returns
-		return 0, fmt.Errorf("CPU time of process %d: %w", pid, err)
-	}
-
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return 0, err
-	}
-
-	fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
-	var user, system time.Duration // of its children, in ticks
-	_, err = fmt.Sscan(fields[13]+" "+fields[14], &user, &system)
-	return time.Duration(own.Nano()) + (user+system)*10*time.Millisecond, err
 }
