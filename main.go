@@ -6,17 +6,14 @@ import (
 	"context"
 	"os"
 	"os/signal"
-	"runtime/debug"
 	"syscall"
-	"time"
 
 	"lattice/api/client"
 	"lattice/cli"
+	_ "lattice/internal/lategc"
 )
 
 func main() {
-	deferGarbageCollection()
-
 	os.Exit(cli.Main(untilSignal(), os.Args, os.Stdin, os.Stdout, os.Stderr))
 }
 
@@ -38,15 +35,4 @@ func untilSignal() context.Context {
 		signal.Stop(signals)
 	}()
 	return ctx
-}
-
-// deferGarbageCollection lets the heap grow further during the first second, unless GOGC is set. Most commands have
-// ended by then, and their heap is so small that the collector would run several times for little gain.
-func deferGarbageCollection() {
-	if os.Getenv("GOGC") != "" {
-		return
-	}
-
-	usual := debug.SetGCPercent(800)
-	time.AfterFunc(time.Second, func() { debug.SetGCPercent(usual) })
 }

@@ -1,0 +1,21 @@
+// Package lategc lets the heap grow further during a program's first second, unless GOGC is set. Most commands have ended
+// by then, and their heap is so small that the collector would run several times for little gain.
+//
+// Importing the package is enough. main would be too late, because most of a command's garbage comes from initializing
+// the libraries. A package is initialized soon after its imports, so this one must have next to none.
+package lategc
+
+import (
+	"runtime/debug"
+	"syscall"
+	"time"
+)
+
+func init() {
+	if setting, _ := syscall.Getenv("GOGC"); setting != "" {
+		return
+	}
+
+	usual := debug.SetGCPercent(800)
+	time.AfterFunc(time.Second, func() { debug.SetGCPercent(usual) })
+}
