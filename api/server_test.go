@@ -80,7 +80,11 @@ func TestCallsReachBackend(t *testing.T) {
 			return stopped(enough, b.user.WatchCells(ctx, func(s []api.CellStatus) error { got = append(got, s); return enough }))
 		}, nil, []any{[]api.CellStatus{{Cell: app.Cell{ID: "c"}}}}},
 		{"work", func() (any, error) {
-			return stopped(enough, b.cell.WatchDesiredState(ctx, "c", func(w wire.CellDesiredState) error { got = append(got, w); return enough }))
+			return stopped(enough, b.cell.WatchDesiredState(ctx, "c", func(w wire.CellDesiredState) error {
+				w.Checksums = nil // the client adds them
+				got = append(got, w)
+				return enough
+			}))
 		}, nil, []any{"c", work}},
 	} {
 		got = nil

@@ -7,6 +7,8 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"net/http"
 	"sync"
 
 	"lattice/api"
@@ -18,9 +20,16 @@ import (
 
 // WatchDesiredState calls fn with the complete desired state of the cell, at once and after every change, like
 // WatchApp. The error is ErrNotFound if the cell hasn't joined. This and the following methods need the cell's
-// certificate.
+// certificate. fn must not modify what the assignments refer to, which later calls may share.
 func (c *Client) WatchDesiredState(ctx context.Context, cell string, fn func(wire.CellDesiredState) error) error {
-	return stream(ctx, c, api.WatchDesiredState.At(cell), nil, fn)
+	var decoder desiredStateDecoder
+	return c.streamLines(ctx, api.WatchDesiredState.At(cell).Target, api.None(nil), func(http.Header) {}, func(line []byte) error {
+		w, err := decoder.decode(line)
+		if err != nil {
+			return fmt.Errorf("decode the desired state: %w", err)
+		}
+		return fn(w)
+	})
 }
 
 // SendReport reports everything that runs on the cell r.Cell.

@@ -70,6 +70,10 @@ type CellDesiredState struct {
 	Network *CellNetwork `json:"network,omitempty"` // nil: the cell is in no private network
 
 	ReportInterval app.Duration `json:"report_interval,omitempty"` // while only usage changes; 0: MinReportInterval
+
+	// Checksums identify the content of the assignments, by ID, so that the cell can skip those that it has seen. The
+	// API client sets them, and they're only comparable within a process.
+	Checksums map[string]uint64 `json:"-"`
 }
 
 // A CellNetwork is a cell's part of the private network.

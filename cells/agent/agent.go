@@ -408,15 +408,18 @@ func (a *Agent) reconcile(ctx context.Context, w wire.CellDesiredState) {
 	a.setStandbyImages(w.StandbyImages)
 
 	wanted := make(map[string]bool, len(w.Assignments))
-	for _, as := range slices.Concat(w.Assignments, w.Stopped, w.Tasks) {
-		wanted[as.ID] = true
-		if in, ok := a.instances[as.ID]; ok {
-			in.updateAssignment(w.StoreID, as)
-			continue
+	for _, list := range [][]wire.Assignment{w.Assignments, w.Stopped, w.Tasks} {
+		for _, as := range list {
+			wanted[as.ID] = true
+			switch in := a.instances[as.ID]; {
+			case in == nil:
+				in = a.newInstance(lifecycle.New(a.newRecord(w.StoreID, as), a.cell(), time.Now()))
+				a.joinSleepGroup(in)
+				a.addInstance(ctx, in)
+			case !in.inEffect.covers(in.state(), w.StoreID, w.Checksums[as.ID]):
+				in.updateAssignment(w.StoreID, as, w.Checksums[as.ID])
+			}
 		}
-		in := a.newInstance(lifecycle.New(a.newRecord(w.StoreID, as), a.cell(), time.Now()))
-		a.joinSleepGroup(in)
-		a.addInstance(ctx, in)
 	}
 
 	for id, in := range a.instances {

@@ -7,12 +7,28 @@ import (
 	"lattice/cells/agent/lifecycle"
 )
 
+// A knownAssignment is one from the brain that has made no difference to an instance.
+type knownAssignment struct {
+	checksum uint64           // see wire.CellDesiredState.Checksums; 0: unknown
+	result   *wire.Assignment // the instance's, before and afterwards
+}
+
+// covers reports whether an assignment with this checksum would again make no difference.
+func (k knownAssignment) covers(s *lifecycle.State, store string, checksum uint64) bool {
+	return checksum != 0 && k == knownAssignment{checksum, s.Assignment} && s.Store == store && !s.Stray()
+}
+
 // updateAssignment passes on the assignment that a brain has sent. store is the ID of the brain's store. An assignment can
 // change while the container runs: when another brain adopts the instance, when the app changes in a way that needs no
-// new container, and when a volume was created.
-func (in *instance) updateAssignment(store string, as wire.Assignment) {
-	known := len(in.state().Assignment.Volumes)
+// new container, and when a volume was created. The caller must hold Agent.mu.
+func (in *instance) updateAssignment(store string, as wire.Assignment, checksum uint64) {
+	before := in.state().Assignment
 	s := in.send(lifecycle.Assigned{Store: store, Assignment: &as})
+	if s.Assignment == before {
+		in.inEffect = knownAssignment{checksum, before}
+	}
+
+	known := len(before.Volumes)
 	if s.IsKept() || len(s.Assignment.Volumes) == known { // a kept container claims new volumes when it starts
 		return
 	}

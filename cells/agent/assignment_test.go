@@ -10,6 +10,7 @@ import (
 	"lattice/app"
 	"lattice/app/wire"
 	"lattice/cells"
+	"lattice/cells/agent/lifecycle"
 )
 
 // appWork is the work of one instance of an app that has a volume.
@@ -103,4 +104,34 @@ func TestLostVolumeIsNotReplaced(t *testing.T) {
 	b.waitFor(t, "is missed", func(in *app.Instance) bool {
 		return in != nil && in.State == app.Crashed && strings.Contains(in.Reason, "is missing on cell c")
 	})
+}
+
+func TestKnownAssignmentsAreSkipped(t *testing.T) {
+	a := &Agent{}
+	as := wire.Assignment{ID: "p1", App: app.App{Name: "web"}}
+	in := a.newInstance(lifecycle.New(lifecycle.NewRecord("store", as, time.Now()), a.cell(), time.Now()))
+	in.group = &sleepGroup{}
+	want := func(skipped bool, store string, checksum uint64) {
+		t.Helper()
+		if got := in.inEffect.covers(in.state(), store, checksum); got != skipped {
+			t.Errorf("skipped: %t, want %t", got, skipped)
+		}
+	}
+
+	want(false, "store", 1)
+	in.updateAssignment("store", as, 1)
+	want(true, "store", 1)
+	want(false, "store", 2)
+	want(false, "another", 1)
+
+	in.send(lifecycle.Unassigned{Store: "another"}) // only the assignment makes it no stray again
+	want(false, "store", 1)
+
+	as.App.Instances = 2
+	in.updateAssignment("store", as, 2)
+	want(false, "store", 1)
+	want(false, "store", 2) // what it has changed may affect how it's read
+
+	in.updateAssignment("store", as, 0)
+	want(false, "store", 0)
 }

@@ -22,6 +22,8 @@ type instance struct {
 	id    string      // the placement's ID
 	group *sleepGroup // set before run is called
 
+	inEffect knownAssignment // guarded by Agent.mu
+
 	current atomic.Pointer[lifecycle.State]
 	changed notify.Broadcast // after each step
 	ended   chan struct{}    // closed when run has returned

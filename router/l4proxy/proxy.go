@@ -156,10 +156,36 @@ func (p *Proxy) Set(s *app.Status) {
 	}
 
 	p.mu.Lock()
+	before := p.apps[s.App.Name]
 	p.apps[s.App.Name] = routes
-	p.reconcile()
+	if slices.EqualFunc(before, routes, sameClaim) {
+		p.updateInstances(routes)
+	} else {
+		p.reconcile()
+	}
 	p.mu.Unlock()
 	p.sessions.endStale(s.App.Name, routes, s.Instances)
+}
+
+// sameClaim reports whether two routes of an app only differ in their instances.
+func sameClaim(a, b route) bool { return a.PortRoute == b.PortRoute && a.since.Equal(b.since) }
+
+// updateInstances is reconcile for routes that only have other instances, which doesn't affect other apps. p.mu must be held.
+func (p *Proxy) updateInstances(routes []route) {
+	for _, r := range routes {
+		l := p.listeners[listenerOf(r.PortRoute)]
+		if l == nil {
+			continue
+		}
+
+		match := routeMatch{r.Address, r.SNI}
+		if old := l.routes[match]; old.appName == r.appName && sameClaim(old, r) { // otherwise it has lost a conflict
+			r.upstreams = p.Retain(r.backends)
+			l.routes[match] = r
+			p.Release(old.upstreams)
+		}
+	}
+	p.updated.Notify()
 }
 
 func (p *Proxy) newRoute(s *app.Status, from app.PortRoute) route {

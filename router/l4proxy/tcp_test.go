@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"reflect"
 	"strconv"
 	"strings"
 	"testing"
@@ -262,4 +263,33 @@ func TestTCPLimits(t *testing.T) {
 		t.Error("one client has locked out another")
 	}
 	waitUntil(t, "the evicted connection has ended", func() bool { return p.Counts()[0].Open == 3 })
+}
+
+func TestNewInstancesLeaveOtherRoutesAlone(t *testing.T) {
+	p := New(Config{})
+	port := app.PortRoute{ExternalPort: 5000, Port: 6379, Protocol: app.TCP}
+	rival := func(addr string) *app.Status {
+		s := tcpApp(port, addr)
+		s.App.Name = "rival"
+		return s
+	}
+	served := func() route { return p.listeners[listenerOf(port)].routes[routeMatch{}] }
+
+	p.Set(tcpApp(port, "10.0.0.1:1"))
+	p.Set(rival("10.0.0.2:1"))
+	old, reconciled := served(), p.changes
+
+	p.Set(tcpApp(port, "10.0.0.3:1", "10.0.0.4:1"))
+	p.Set(rival("10.0.0.5:1"))
+	if now := served(); now.appName != "db" || len(now.upstreams) != 2 || !old.upstreams[0].Removed.Load() {
+		t.Errorf("the port had %+v, and has %+v", old, now)
+	}
+	if p.changes != reconciled {
+		t.Error("all routes were set up again")
+	}
+
+	p.Remove("db")
+	if now := served(); now.appName != "rival" || !reflect.DeepEqual(now.backends, p.newRoute(rival("10.0.0.5:1"), port).backends) {
+		t.Errorf("after the removal, the port has %+v", now)
+	}
 }

@@ -69,21 +69,25 @@ func (rs *Sync) applyInstances(all []app.Instance) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 
-	for id, in := range here {
-		if was := rs.local[id]; !in.SameRoutes(&was) {
+	for i := range all {
+		in := &all[i]
+		if was := rs.local[in.ID]; !in.SameRoutes(&was) || !sameNetworking(in, &was) {
 			changed[in.App] = true
 		}
 	}
 
-	for id, in := range rs.local {
+	for id := range rs.local {
 		if _, ok := here[id]; !ok {
-			changed[in.App] = true
+			changed[rs.local[id].App] = true
 		}
 	}
 
 	first := !rs.localKnown
 	rs.local = here
 	rs.localKnown = true
+	if !first && len(changed) == 0 {
+		return
+	}
 
 	for name, a := range rs.apps {
 		if first || changed[name] {
@@ -96,4 +100,10 @@ func (rs *Sync) applyInstances(all []app.Instance) {
 	} else {
 		rs.Network.changed.Notify()
 	}
+}
+
+// sameNetworking reports whether two states of an instance agree in what the private network needs besides the routes.
+func sameNetworking(a, b *app.Instance) bool {
+	return a.SharesNetwork == b.SharesNetwork && a.Fork == b.Fork && (a.Task == nil) == (b.Task == nil) &&
+		a.DNS == b.DNS && a.Routing == b.Routing // which are replaced, and never modified
 }

@@ -58,7 +58,9 @@ type PrivateNetwork struct {
 	members      *cluster.Cluster // set before Join and run
 	routes       *Sync            // knows the apps and the other cells
 
-	applyMu sync.Mutex // held while a change is put into effect; locked first
+	applyMu sync.Mutex     // held while a change is put into effect; locked first
+	sent    control.Config // the last one that lattice-netd has accepted; guarded by applyMu
+
 	mu      sync.Mutex // guards what follows; locked last
 	member  *wire.CellNetwork
 	node    app.Node                     // of this process
@@ -334,7 +336,7 @@ func (p *PrivateNetwork) apply(ctx context.Context) error {
 		return fmt.Errorf("read the cell's key: %w", err)
 	}
 
-	status, err := p.netd.Apply(ctx, c)
+	status, err := p.configureNetd(ctx, c)
 	p.mu.Lock()
 	p.noNames = status.Error != "" && !status.Names
 	p.mu.Unlock()
@@ -343,6 +345,22 @@ func (p *PrivateNetwork) apply(ctx context.Context) error {
 		p.net.SetMTU(status.Tunnel.MTU)
 	}
 	return err
+}
+
+// configureNetd sends c, unless lattice-netd is working with it already. The caller must hold p.applyMu.
+func (p *PrivateNetwork) configureNetd(ctx context.Context, c control.Config) (control.Status, error) {
+	if reflect.DeepEqual(&c, &p.sent) {
+		if status, err := p.netd.Status(ctx); err == nil && status.Names && status.Error == "" {
+			return status, nil
+		}
+	}
+
+	p.sent = control.Config{}
+	status, err := p.netd.Apply(ctx, c)
+	if err == nil {
+		p.sent = c
+	}
+	return status, err
 }
 
 // followTunnels tells the routes which other cells are connected, and reports dropped

@@ -14,6 +14,7 @@ import (
 	"lattice/app"
 	"lattice/app/wire"
 	"lattice/cells"
+	"lattice/cells/netd/control"
 	"lattice/cluster"
 	"lattice/internal/notify"
 )
@@ -168,4 +169,46 @@ func TestProcessesShareTheConnectionsOfTheirApp(t *testing.T) {
 			t.Errorf("%s: got %v, want %v", name, got, want)
 		}
 	}
+}
+
+// countingNetd counts the configurations that it gets.
+type countingNetd struct {
+	Netd
+	applied int
+	status  control.Status
+	err     error
+}
+
+func (n *countingNetd) Status(context.Context) (control.Status, error) { return n.status, nil }
+
+func (n *countingNetd) Apply(context.Context, control.Config) (control.Status, error) {
+	n.applied++
+	n.status = control.Status{Names: true}
+	return n.status, n.err
+}
+
+func TestNetdOnlyGetsWhatItLacks(t *testing.T) {
+	netd := &countingNetd{}
+	p := &PrivateNetwork{netd: netd}
+	configure := func(why, host string, want int) {
+		t.Helper()
+		netd.applied = 0
+		if _, err := p.configureNetd(t.Context(), control.Config{Hosts: []string{host}}); err != netd.err || netd.applied != want {
+			t.Errorf("%s: sent %d times, want %d; %v", why, netd.applied, want, err)
+		}
+	}
+
+	configure("the first", "a", 1)
+	configure("the same", "a", 0)
+	configure("another", "b", 1)
+
+	netd.status = control.Status{}
+	configure("after a restart without the saved one", "b", 1)
+	netd.status.Error = "the tunnel is broken"
+	configure("while something fails", "b", 1)
+
+	netd.err = context.DeadlineExceeded
+	configure("one that may have arrived", "c", 1)
+	netd.err = nil
+	configure("the one before that", "b", 1)
 }

@@ -90,3 +90,35 @@ func TestInstancesOnLostCellsAreAvoided(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyChangedInstancesUpdateTheNetwork(t *testing.T) {
+	rs := &Sync{id: "a", Network: &PrivateNetwork{changed: notify.NewSignal()}}
+	in := app.Instance{ID: "p1", App: "web", Cell: "a", State: app.Running}
+	for _, step := range []struct {
+		name    string
+		change  func()
+		updates bool
+	}{
+		{"it is new", func() {}, true},
+		{"nothing changes", func() {}, false},
+		{"it uses more memory", func() { in.MemoryBytes++ }, false},
+		{"it gets an address", func() { in.IP = "10.194.4.2" }, true},
+		{"it gets name servers", func() { in.DNS = &app.DNSConfig{} }, true},
+		{"it is isolated", func() { in.Routing = &app.Routing{Isolated: true} }, true},
+		{"it is in a fork", func() { in.Fork = app.ForkWorkload }, true},
+		{"it shares a network", func() { in.SharesNetwork = true }, true},
+	} {
+		step.change()
+		rs.applyInstances([]app.Instance{in})
+
+		updated := false
+		select {
+		case <-rs.Network.changed:
+			updated = true
+		default:
+		}
+		if updated != step.updates {
+			t.Errorf("%s: updated: %t, want %t", step.name, updated, step.updates)
+		}
+	}
+}
