@@ -113,8 +113,9 @@ type None *struct{}
 // An Endpoint is an Operation with the types of the request and response bodies.
 type Endpoint[In, Out any] struct {
 	Target
-	Subjects func(In) Subjects            // returns the objects named in the body; nil if the body names nothing in a project
-	Filter   func(app.Principal, Out) Out // reduces the response for a user who is limited to projects; nil: no filter
+	Subjects func(In) Subjects                 // returns the objects named in the body; nil if the body names nothing in a project
+	Filter   func(app.Principal, Out) Out      // reduces the response for a user who is limited to projects; nil: no filter
+	Narrow   func(project string, out Out) Out // reduces it to the project that the query names; nil: it can't name one
 }
 
 // A Target is an Operation with parameter values.
@@ -177,6 +178,13 @@ func (e Endpoint[In, Out]) naming(subjects func(In) Subjects) Endpoint[In, Out] 
 func (e Endpoint[In, Out]) filtered(filter func(app.Principal, Out) Out) Endpoint[In, Out] {
 	e.Filter = filter
 	return e
+}
+
+// perProject is filtered for a list that a caller can also limit to one project, with the query parameter project.
+func (e Endpoint[In, Out]) perProject(filter func(app.Principal, Out) Out) Endpoint[In, Out] {
+	e.Params = append(slices.Clip(e.Params), param[string](InQuery, "project", "Only what belongs to this project, without its forks."))
+	e.Narrow = func(project string, out Out) Out { return filter(app.ProjectPrincipal(project), out) }
+	return e.filtered(filter)
 }
 
 // At returns e with the given values for the path parameters, in order.

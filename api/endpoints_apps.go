@@ -31,7 +31,7 @@ var (
 		Params:  []Param{watchParam},
 		Summary: "List apps",
 		Returns: "The apps with their instances, sorted by name.",
-	}).filtered(byName(func(v app.Status) string { return v.App.Name }))
+	}).perProject(byName(func(v app.Status) string { return v.App.Name }))
 	GetApp = declare[None, app.Status]("apps.getApp", "GET /apps/:name", Operation{
 		Role:    Viewers,
 		Scope:   ByName,
@@ -274,7 +274,7 @@ var (
 		Deploys: true,
 		Summary: "List secrets",
 		Returns: "The secrets without their content, sorted by name.",
-	}).filtered(byName(func(v app.Secret) string { return v.Name }))
+	}).perProject(byName(func(v app.Secret) string { return v.Name }))
 	SetSecret = declare[SecretContent, SecretChange]("secrets.setSecret", "PUT /secrets/:name", Operation{
 		Role:    Editors,
 		Scope:   ByName,
@@ -295,7 +295,7 @@ var (
 		Scope:   ByFilter,
 		Summary: "List services",
 		Returns: "The services, without their credentials.",
-	}).filtered(byName(func(v app.Service) string { return v.Name }))
+	}).perProject(byName(func(v app.Service) string { return v.Name }))
 	GetService = declare[None, app.Service]("secrets.getService", "GET /services/:name", Operation{
 		Role:    Editors,
 		Scope:   ByName,

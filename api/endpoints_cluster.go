@@ -184,7 +184,13 @@ var (
 		Scope:   ByFilter,
 		Summary: "List projects with their last release and the protection of their data",
 		Returns: "The projects that have apps, data, settings, a repository or a release that hasn't succeeded, by name.",
-	}).filtered(byProject(func(v ProjectSummary) string { return v.Name }))
+	}).perProject(byProject(func(v ProjectSummary) string { return v.Name }))
+	GetProject = declare[None, app.Project]("cluster.getProject", "GET /projects/:name", Operation{
+		Role:    Viewers,
+		Scope:   ByProject,
+		Summary: "Show a project's settings",
+		Returns: "The project without its usage. A project that has no settings, or doesn't exist, has the defaults.",
+	})
 	ChangeProject = declare[ProjectChange, app.Project]("cluster.changeProject", "PATCH /projects/:name", Operation{
 		Role:    Admins,
 		Scope:   WholeCluster,
@@ -281,7 +287,7 @@ var (
 		Scope:   ByFilter,
 		Summary: "List the open alerts",
 		Returns: "The alerts that the caller can see, the newest first.",
-	}).filtered(byProject(func(v app.Alert) string { return v.Project }))
+	}).perProject(byProject(func(v app.Alert) string { return v.Project }))
 	ListAlertReceivers = declare[None, []app.AlertReceiver]("cluster.listAlertReceivers", "GET /alert-receivers", Operation{
 		Role:    Viewers,
 		Scope:   ByFilter,

@@ -18,8 +18,7 @@ var (
 		Scope:   ByFilter,
 		Summary: "List the releases",
 		Returns: "The last deploys, newest first.",
-		Params:  []Param{param[string](InQuery, "project", "Only the deploys of this project.")},
-	}).filtered(byProject(func(v app.Release) string { return v.Project }))
+	}).perProject(byProject(func(v app.Release) string { return v.Project }))
 	StartDeploy = declare[app.DeployRequest, app.Release]("logs.startDeploy", "POST /deploys", Operation{
 		Role:    Editors,
 		Scope:   ByBody,
@@ -177,7 +176,7 @@ var (
 		Scope:   ByFilter,
 		Summary: "List the Git repositories that projects follow",
 		Returns: "The repositories, without their secrets.",
-	}).filtered(byProject(func(v app.RepositoryStatus) string { return v.Project }))
+	}).perProject(byProject(func(v app.RepositoryStatus) string { return v.Project }))
 	GetRepository = declare[None, app.RepositoryStatus]("repositories.getRepository", "GET /repositories/:project", Operation{
 		Role:    Viewers,
 		Scope:   ByProject,

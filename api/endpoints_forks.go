@@ -13,6 +13,7 @@ var (
 		Scope:   ByFilter,
 		Summary: "List the forks, including previews, rehearsals and drills",
 		Returns: "The forks, sorted by name.",
+		Params:  []Param{param[string](InQuery, "parent", "Only the forks of this project.")},
 	}).filtered(byProject(func(f app.ForkStatus) string { return f.Name }))
 	CreateFork = declare[app.ForkRequest, app.ForkStatus]("forks.createFork", "POST /projects/:name/forks", Operation{
 		Role:    Editors,

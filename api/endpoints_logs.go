@@ -87,6 +87,7 @@ var (
 		OwnCheck: "Changes are computed and encoded once for all readers with the same projects.",
 		Summary:  "Watch apps, instances and cells",
 		Returns:  "Server-sent events: first the complete state, then changes.",
+		Params:   []Param{param[string](InQuery, "project", "Only the apps and instances of this project, without its forks.")},
 	})
 	ListLogDrains = declare[None, []app.LogDrainStatus]("logs.listLogDrains", "GET /log-drains", Operation{
 		Role:    Viewers,

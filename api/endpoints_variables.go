@@ -9,7 +9,7 @@ var (
 		Scope:   ByFilter,
 		Summary: "List the variables of projects",
 		Returns: "The variables without their values, sorted by project and name.",
-	}).filtered(byProject(func(v app.Variable) string { return v.Project }))
+	}).perProject(byProject(func(v app.Variable) string { return v.Project }))
 	GetVariables = declare[None, app.ProjectVariables]("secrets.getVariables", "GET /variables/:project", Operation{
 		Role:    Editors,
 		Scope:   ByProject,

@@ -12,13 +12,13 @@ var (
 		Deploys: true,
 		Summary: "List volumes",
 		Returns: "The volumes, sorted by app, name and index.",
-	}).filtered(visibleVolumes)
+	}).perProject(byName(app.VolumeStatus.Owner)).filtered(visibleVolumes) // which also hides the users in other projects
 	ListKeptData = declare[None, []app.KeptData]("volumes.listKeptData", "GET /kept-data", Operation{
 		Role:    Viewers,
 		Scope:   ByFilter,
 		Summary: "List the data that has been replaced, and is kept",
 		Returns: "The data, newest first. What imports have replaced is only known for running databases that the caller may enter.",
-	}).filtered(byName(func(k app.KeptData) string { return k.Owner }))
+	}).perProject(byName(func(k app.KeptData) string { return k.Owner }))
 	ShowVolumeSettings = declare[None, app.VolumeSettings]("volumes.showVolumeSettings", "GET /volume-settings", Operation{
 		Role:    Viewers,
 		Scope:   NoProject,
@@ -107,7 +107,7 @@ var (
 		Scope:   ByFilter,
 		Summary: "List volume backups",
 		Returns: "The backups.",
-	}).filtered(byName(func(v app.VolumeBackup) string { return v.Owner() }))
+	}).perProject(byName(func(v app.VolumeBackup) string { return v.Owner() }))
 	RestoreVolume = declare[VolumeRestoreRequest, app.VolumeProgress](
 		"volumes.restoreVolume", "POST /volume-backups/:name/restore", Operation{
 			Role:     Editors,

@@ -390,3 +390,5 @@ func (b *fakeBackend) StatusIn(_ []app.Instance, name string) (app.Status, error
 	status.Instances = slices.Clone(status.Instances)
 	return status, err
 }
+
+func (b *fakeBackend) ProjectStatuses(string) []app.Status { return b.Statuses() }

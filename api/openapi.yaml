@@ -202,6 +202,10 @@ paths:
       security:
         - token: []
       parameters:
+        - name: project
+          in: query
+          description: Only what belongs to this project, without its forks.
+          schema: {type: string}
         - name: watch
           in: query
           description: Keep the response open, and send the value again after every change.
@@ -1157,6 +1161,11 @@ paths:
       x-role: viewer
       security:
         - token: []
+      parameters:
+        - name: project
+          in: query
+          description: Only what belongs to this project, without its forks.
+          schema: {type: string}
       responses:
         "200":
           description: The alerts that the caller can see, the newest first.
@@ -1165,6 +1174,7 @@ paths:
               schema: {type: array, items: {$ref: '#/components/schemas/Alert'}}
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
         default: {$ref: '#/components/responses/Error'}
   /alert-receivers:
     get:
@@ -2157,6 +2167,11 @@ paths:
       x-role: viewer
       security:
         - token: []
+      parameters:
+        - name: project
+          in: query
+          description: Only the apps and instances of this project, without its forks.
+          schema: {type: string}
       responses:
         "200":
           description: 'Server-sent events: first the complete state, then changes.'
@@ -2165,6 +2180,7 @@ paths:
               schema: {$ref: '#/components/schemas/LiveState'}
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
         default: {$ref: '#/components/responses/Error'}
   /history:
     get:
@@ -2638,6 +2654,11 @@ paths:
       x-role: viewer
       security:
         - token: []
+      parameters:
+        - name: project
+          in: query
+          description: Only what belongs to this project, without its forks.
+          schema: {type: string}
       responses:
         "200":
           description: The volumes, sorted by app, name and index.
@@ -2646,6 +2667,7 @@ paths:
               schema: {type: array, items: {$ref: '#/components/schemas/VolumeStatus'}}
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
         default: {$ref: '#/components/responses/Error'}
   /kept-data:
     get:
@@ -2656,6 +2678,11 @@ paths:
       x-role: viewer
       security:
         - token: []
+      parameters:
+        - name: project
+          in: query
+          description: Only what belongs to this project, without its forks.
+          schema: {type: string}
       responses:
         "200":
           description: The data, newest first. What imports have replaced is only known for running databases that the caller may enter.
@@ -2664,6 +2691,7 @@ paths:
               schema: {type: array, items: {$ref: '#/components/schemas/KeptData'}}
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
         default: {$ref: '#/components/responses/Error'}
   /volume-settings:
     get:
@@ -3133,6 +3161,11 @@ paths:
       x-role: viewer
       security:
         - token: []
+      parameters:
+        - name: project
+          in: query
+          description: Only what belongs to this project, without its forks.
+          schema: {type: string}
       responses:
         "200":
           description: The backups.
@@ -3141,6 +3174,7 @@ paths:
               schema: {type: array, items: {$ref: '#/components/schemas/VolumeBackup'}}
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
         default: {$ref: '#/components/responses/Error'}
     post:
       tags: [volumes]
@@ -3387,6 +3421,11 @@ paths:
       x-role: viewer
       security:
         - token: []
+      parameters:
+        - name: project
+          in: query
+          description: Only what belongs to this project, without its forks.
+          schema: {type: string}
       responses:
         "200":
           description: The variables without their values, sorted by project and name.
@@ -3395,6 +3434,7 @@ paths:
               schema: {type: array, items: {$ref: '#/components/schemas/Variable'}}
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
         default: {$ref: '#/components/responses/Error'}
   /variables/{project}:
     get:
@@ -3488,6 +3528,11 @@ paths:
       x-role: viewer
       security:
         - token: []
+      parameters:
+        - name: project
+          in: query
+          description: Only what belongs to this project, without its forks.
+          schema: {type: string}
       responses:
         "200":
           description: The secrets without their content, sorted by name.
@@ -3496,6 +3541,7 @@ paths:
               schema: {type: array, items: {$ref: '#/components/schemas/Secret'}}
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
         default: {$ref: '#/components/responses/Error'}
   /secrets/{name}:
     put:
@@ -3569,6 +3615,11 @@ paths:
       x-role: viewer
       security:
         - token: []
+      parameters:
+        - name: project
+          in: query
+          description: Only what belongs to this project, without its forks.
+          schema: {type: string}
       responses:
         "200":
           description: The services, without their credentials.
@@ -3577,6 +3628,7 @@ paths:
               schema: {type: array, items: {$ref: '#/components/schemas/Service'}}
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
         default: {$ref: '#/components/responses/Error'}
   /services/{name}:
     get:
@@ -4084,7 +4136,7 @@ paths:
       parameters:
         - name: project
           in: query
-          description: Only the deploys of this project.
+          description: Only what belongs to this project, without its forks.
           schema: {type: string}
       responses:
         "200":
@@ -4756,6 +4808,11 @@ paths:
       x-role: viewer
       security:
         - token: []
+      parameters:
+        - name: parent
+          in: query
+          description: Only the forks of this project.
+          schema: {type: string}
       responses:
         "200":
           description: The forks, sorted by name.
@@ -4764,6 +4821,7 @@ paths:
               schema: {type: array, items: {$ref: '#/components/schemas/ForkStatus'}}
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
         default: {$ref: '#/components/responses/Error'}
   /projects/{name}/forks:
     post:
@@ -5324,6 +5382,11 @@ paths:
       x-role: viewer
       security:
         - token: []
+      parameters:
+        - name: project
+          in: query
+          description: Only what belongs to this project, without its forks.
+          schema: {type: string}
       responses:
         "200":
           description: The repositories, without their secrets.
@@ -5332,6 +5395,7 @@ paths:
               schema: {type: array, items: {$ref: '#/components/schemas/RepositoryStatus'}}
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
         default: {$ref: '#/components/responses/Error'}
   /repositories/{project}:
     get:
@@ -5794,25 +5858,31 @@ paths:
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
         default: {$ref: '#/components/responses/Error'}
-  /project-summaries:
+  /projects/{name}:
     get:
       tags: [cluster]
-      operationId: listProjectSummaries
-      summary: List projects with their last release and the protection of their data
+      operationId: getProject
+      summary: Show a project's settings
       description: For viewers, editors and admins.
       x-role: viewer
       security:
         - token: []
+      parameters:
+        - name: name
+          in: path
+          required: true
+          description: The project's name.
+          schema: {type: string}
       responses:
         "200":
-          description: The projects that have apps, data, settings, a repository or a release that hasn't succeeded, by name.
+          description: The project without its usage. A project that has no settings, or doesn't exist, has the defaults.
           content:
             application/json:
-              schema: {type: array, items: {$ref: '#/components/schemas/ProjectSummary'}}
+              schema: {$ref: '#/components/schemas/Project'}
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
         default: {$ref: '#/components/responses/Error'}
-  /projects/{name}:
     patch:
       tags: [cluster]
       operationId: changeProject
@@ -5843,6 +5913,30 @@ paths:
         "403": {$ref: '#/components/responses/Forbidden'}
         "404": {$ref: '#/components/responses/NotFound'}
         "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /project-summaries:
+    get:
+      tags: [cluster]
+      operationId: listProjectSummaries
+      summary: List projects with their last release and the protection of their data
+      description: For viewers, editors and admins.
+      x-role: viewer
+      security:
+        - token: []
+      parameters:
+        - name: project
+          in: query
+          description: Only what belongs to this project, without its forks.
+          schema: {type: string}
+      responses:
+        "200":
+          description: The projects that have apps, data, settings, a repository or a release that hasn't succeeded, by name.
+          content:
+            application/json:
+              schema: {type: array, items: {$ref: '#/components/schemas/ProjectSummary'}}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "422": {$ref: '#/components/responses/UnprocessableEntity'}
         default: {$ref: '#/components/responses/Error'}
   /projects/{name}/follow:

@@ -513,3 +513,6 @@ func (b *fakeBrain) StatusIn(_ []app.Instance, name string) (app.Status, error) 
 	status.Instances = slices.Clone(status.Instances)
 	return status, err
 }
+
+func (b *fakeBrain) ProjectStatuses(string) []app.Status { return b.Statuses() }
+func (b *fakeBrain) ListOf(string) []app.VolumeStatus    { return b.List() }

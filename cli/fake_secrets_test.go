@@ -20,7 +20,7 @@ type fakeSecrets struct {
 	known map[string]string
 }
 
-func (f *fakeSecrets) Secrets() (all []app.Secret) {
+func (f *fakeSecrets) Secrets(string) (all []app.Secret) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(f.known)) {

@@ -39,7 +39,7 @@ func (s *Scheduler) AddFork(p app.Project, apps []app.App) error {
 
 	isInFork := func(name string) bool { return app.ProjectOf(name) == p.Name }
 	isTaken := slices.ContainsFunc(s.volumeController.List(), func(v app.VolumeStatus) bool { return isInFork(v.Owner()) }) ||
-		slices.ContainsFunc(s.Secrets(), func(v app.Secret) bool { return isInFork(v.Name) }) ||
+		len(s.Secrets(p.Name)) > 0 ||
 		slices.ContainsFunc(s.LogDrains(), func(d app.StoredLogDrain) bool { return isInFork(d.Name) }) ||
 		slices.ContainsFunc(s.Schedules(), func(x app.Schedule) bool { return isInFork(x.Name) }) ||
 		s.HasContainers(p.Name)

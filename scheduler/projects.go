@@ -38,6 +38,13 @@ func (s *Scheduler) Projects() []app.Project {
 	return list
 }
 
+// ProjectsWithSettings returns the names of the projects that have settings, in any order. That includes removed forks.
+func (s *Scheduler) ProjectsWithSettings() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Keys(s.projects))
+}
+
 // Project returns the settings of a project, which need not exist.
 func (s *Scheduler) Project(name string) app.Project {
 	s.mu.Lock()

@@ -40,12 +40,12 @@ func (s *Scheduler) applySecrets(c app.StoreChange) {
 	}
 }
 
-// Secrets returns all secrets by name.
-func (s *Scheduler) Secrets() []app.Secret {
+// Secrets returns the secrets of a project, or with "" of all projects, by name.
+func (s *Scheduler) Secrets(project string) []app.Secret {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	all := make([]app.Secret, 0, len(s.secrets))
-	for _, name := range slices.Sorted(maps.Keys(s.secrets)) {
+	all := []app.Secret{}
+	for _, name := range namesIn(s.secrets, project) {
 		versions := s.secrets[name]
 		all = append(all, app.Secret{Name: name, ChangedAt: versions[len(versions)-1].At, UsedBy: s.secretUsers(name)})
 	}

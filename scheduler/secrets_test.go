@@ -139,7 +139,7 @@ func TestSecrets(t *testing.T) {
 	if _, err := s.Rollback(ctx, "web.shop", 1); !errors.Is(err, app.ErrInvalid) || !strings.Contains(err.Error(), "was deleted") {
 		t.Errorf("rollback to a revision with another secret: %v", err)
 	}
-	if all := s.Secrets(); len(all) != 2 || all[0].Name != "key" || len(all[0].UsedBy) != 0 {
+	if all := s.Secrets(""); len(all) != 2 || all[0].Name != "key" || len(all[0].UsedBy) != 0 {
 		t.Errorf("got %+v", all)
 	}
 }

@@ -29,14 +29,30 @@ func (s *Scheduler) StatusIn(buffer []app.Instance, name string) (app.Status, er
 }
 
 // Statuses returns all apps by name.
-func (s *Scheduler) Statuses() []app.Status {
+func (s *Scheduler) Statuses() []app.Status { return s.ProjectStatuses("") }
+
+// ProjectStatuses returns the apps of a project, or with "" of all projects, by name.
+func (s *Scheduler) ProjectStatuses(project string) []app.Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	sts := make([]app.Status, 0, len(s.apps))
-	for _, name := range slices.Sorted(maps.Keys(s.apps)) {
+
+	names := namesIn(s.apps, project)
+	sts := make([]app.Status, 0, len(names))
+	for _, name := range names {
 		sts = append(sts, s.status(s.apps[name], name))
 	}
 	return sts
+}
+
+// namesIn returns the sorted keys of a map by unique name that belong to a project, or with "" all of them.
+func namesIn[T any](byName map[string]T, project string) (names []string) {
+	for name := range byName {
+		if project == "" || app.ProjectOf(name) == project {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 // StatusesOf returns the apps with the given names, and the names that match no app.

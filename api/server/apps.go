@@ -28,6 +28,8 @@ type Apps interface {
 	// by name.
 	Status(name string) (app.Status, error)
 	Statuses() []app.Status
+	// ProjectStatuses is Statuses for one project, or with "" for all.
+	ProjectStatuses(project string) []app.Status
 	// StatusIn is Status, with the instances in the memory of buffer if they fit. The caller owns that slice either way.
 	StatusIn(buffer []app.Instance, name string) (app.Status, error)
 	// StatusesOf returns the apps with the given names, and the names that match no app.
@@ -126,8 +128,8 @@ func withAppDefaults(a app.App) app.App {
 	return a
 }
 
-func (s *server) listApps(*gin.Context) ([]app.Status, error) {
-	return s.cfg.Apps.Statuses(), nil
+func (s *server) listApps(c *gin.Context) ([]app.Status, error) {
+	return s.cfg.Apps.ProjectStatuses(askedProject(c)), nil
 }
 
 // showApp reuses the memory for the instances. They would be most of a request's garbage, which is costly to collect in a large cluster.

@@ -24,7 +24,8 @@ type Backups interface {
 	Import(ctx context.Context, r api.VolumeImport, archive io.Reader) (app.VolumeProgress, error)
 	Check(ctx context.Context, scope app.BackupScope) error
 
-	List(ctx context.Context) ([]app.VolumeBackup, error)
+	// ListFor may leave out the backups of other projects, unless project is "".
+	ListFor(ctx context.Context, project string) ([]app.VolumeBackup, error)
 	Remove(ctx context.Context, b app.VolumeBackup) error
 
 	Status() app.BackupStatus
@@ -156,7 +157,7 @@ func (s *server) undoRestore(c *gin.Context, r api.VolumeUndoRequest) (w work[ap
 
 // findBackups returns the backups with names, if the caller may restore and delete them.
 func (s *server) findBackups(c *gin.Context, names []string) (found []app.VolumeBackup, err error) {
-	all, err := s.cfg.Backups.List(c.Request.Context())
+	all, err := s.cfg.Backups.ListFor(c.Request.Context(), "")
 	if err != nil {
 		return nil, err
 	}
@@ -183,7 +184,7 @@ func (s *server) findBackups(c *gin.Context, names []string) (found []app.Volume
 }
 
 func (s *server) listVolumeBackups(c *gin.Context) ([]app.VolumeBackup, error) {
-	return s.cfg.Backups.List(c.Request.Context())
+	return s.cfg.Backups.ListFor(c.Request.Context(), askedProject(c))
 }
 
 func (s *server) removeVolumeBackup(c *gin.Context) error {

@@ -70,7 +70,7 @@ func (s *server) listDeploys(c *gin.Context) ([]app.Release, error) {
 	if s.cfg.Deploys == nil {
 		return nil, nil
 	}
-	return s.cfg.Deploys.History(c.Query("project")), nil
+	return s.cfg.Deploys.History(askedProject(c)), nil
 }
 
 func (s *server) showDeployOutput(c *gin.Context) (app.ReleaseOutput, error) {

@@ -10,7 +10,7 @@ import (
 
 // Forks manages the forks of projects, for the principal of each ctx. All methods can be called concurrently.
 type Forks interface {
-	List() []app.ForkStatus // sorted by name, without passwords
+	List(parent string) []app.ForkStatus // "": of all projects; sorted by name, without passwords
 	Get(ctx context.Context, name string) (app.ForkStatus, error)
 
 	// Create, Refresh and Remove return when the work has begun.
@@ -24,11 +24,11 @@ type Forks interface {
 	ChangeSettings(ctx context.Context, project string, c app.ForkSettingsChange) (app.ForkSettings, error)
 }
 
-func (s *server) listForks(*gin.Context) ([]app.ForkStatus, error) {
+func (s *server) listForks(c *gin.Context) ([]app.ForkStatus, error) {
 	if s.cfg.Forks == nil {
 		return nil, nil
 	}
-	return s.cfg.Forks.List(), nil
+	return s.cfg.Forks.List(c.Query("parent")), nil
 }
 
 func (s *server) showFork(c *gin.Context) (app.ForkStatus, error) {

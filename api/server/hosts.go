@@ -52,10 +52,7 @@ func (s *server) listHosts(c *gin.Context) (all []app.RoutedHost, _ error) {
 
 // checkProjectHosts only looks up names that the project has routes for, so callers can't use it to explore the brain's DNS.
 func (s *server) checkProjectHosts(c *gin.Context) (all []api.CheckedHost, _ error) {
-	for _, status := range s.cfg.Apps.Statuses() {
-		if app.ProjectOf(status.App.Name) != c.Param("name") {
-			continue
-		}
+	for _, status := range s.cfg.Apps.ProjectStatuses(c.Param("name")) {
 		for _, u := range webURLs(status) {
 			all = append(all, api.CheckedHost{
 				RoutedHost:  s.routedHost(status.App.Name, u.Hostname()),

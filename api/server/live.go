@@ -32,9 +32,8 @@ const (
 // live streams the cluster's state as server-sent events: first completely,
 // then only changes.
 func (s *server) live(c *gin.Context) {
-	feed := s.liveFeeds.of(callerOf(c), &s.cfg)
-	feed.addReader()
-	defer feed.removeReader()
+	feed, leave := s.liveFeeds.join(callerOf(c), askedProject(c), &s.cfg)
+	defer leave()
 
 	s.streamAs(c, "text/event-stream", writeLine, func(ctx context.Context, out *stream) error {
 		var seq uint64
@@ -93,35 +92,53 @@ func (s *stream) event(data []byte) error {
 	return s.flush()
 }
 
-// liveFeeds has a feed for everybody who sees the same projects.
+// liveFeeds has a feed for all readers who see and want the same projects.
 type liveFeeds struct {
-	mu         sync.Mutex
-	byProjects map[string]*liveFeed // by the names of the projects; "": all. Bounded by what users are limited to
+	mu    sync.Mutex // also guards liveFeed.readers
+	byKey map[liveKey]*liveFeed
 }
 
-// of returns the feed for a caller.
-func (fs *liveFeeds) of(who app.Principal, cfg *Config) *liveFeed {
+type liveKey struct {
+	seen   string // the names of the projects that the readers are limited to; "": all
+	wanted string // the project that they have asked for; "": all
+}
+
+// join returns the feed for a caller who wants one project, or with "" all. The last reader to leave releases the feed.
+func (fs *liveFeeds) join(who app.Principal, project string, cfg *Config) (_ *liveFeed, leave func()) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 
-	key := strings.Join(who.Projects, " ")
-	if fs.byProjects == nil {
-		fs.byProjects = map[string]*liveFeed{}
+	key := liveKey{strings.Join(who.Projects, " "), project}
+	if fs.byKey == nil {
+		fs.byKey = map[liveKey]*liveFeed{}
 	}
-	if fs.byProjects[key] == nil {
-		fs.byProjects[key] = &liveFeed{cfg: cfg, as: app.Principal{Role: app.RoleViewer, Projects: who.Projects, Forks: who.Forks}}
+	if fs.byKey[key] == nil {
+		fs.byKey[key] = newLiveFeed(who, project, cfg)
 	}
-	return fs.byProjects[key]
+
+	f := fs.byKey[key]
+	f.readers++
+	return f, func() {
+		fs.mu.Lock()
+		defer fs.mu.Unlock()
+
+		f.readers--
+		if f.readers == 0 {
+			f.feed.Close()
+			delete(fs.byKey, key)
+		}
+	}
 }
 
 // A liveFeed computes and encodes changes once for all its readers.
 type liveFeed struct {
-	cfg *Config
-	as  app.Principal // has the projects that the readers see
+	cfg     *Config
+	as      app.Principal // has the projects that the readers see
+	project string        // that they want; "": all
+	feed    *changes.Feed
+	readers int
 
-	mu          sync.Mutex // guards all fields below
-	readers     int
-	feed        *changes.Feed   // nil without readers
+	mu          sync.Mutex      // guards all fields below
 	changed     <-chan struct{} // closed when something changed since the last refresh
 	refreshedAt time.Time
 	usageReadAt time.Time // last refresh of resource usage
@@ -139,34 +156,23 @@ type liveApp struct {
 	instances map[string]api.LiveInstance // by ID
 }
 
-func (f *liveFeed) addReader() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.readers == 0 {
-		f.feed = f.cfg.Apps.Subscribe(changes.Key{Kind: changes.App}, changes.Key{Kind: changes.Cell})
-		f.apps = map[string]liveApp{}
-		f.cells = map[string]api.CellStatus{}
+func newLiveFeed(who app.Principal, project string, cfg *Config) *liveFeed {
+	return &liveFeed{
+		cfg:     cfg,
+		as:      app.Principal{Role: app.RoleViewer, Projects: who.Projects, Forks: who.Forks},
+		project: project,
+		feed:    cfg.Apps.Subscribe(changes.Key{Kind: changes.App}, changes.Key{Kind: changes.Cell}),
+		apps:    map[string]liveApp{},
+		cells:   map[string]api.CellStatus{},
 	}
-	f.readers++
 }
 
-// removeReader releases all state when there are no readers left.
-func (f *liveFeed) removeReader() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+// showsAll reports whether the feed has the apps of all projects.
+func (f *liveFeed) showsAll() bool { return f.project == "" && f.as.HasAllProjects() }
 
-	f.readers--
-	if f.readers == 0 {
-		f.feed.Close()
-		f.feed = nil
-		f.changed = nil
-		f.apps = nil
-		f.cells = nil
-		f.usage = nil
-		f.backlog = nil
-		f.refreshedAt = time.Time{}
-		f.usageReadAt = time.Time{}
-	}
+// shows reports whether the readers see and want an app.
+func (f *liveFeed) shows(name string) bool {
+	return (f.project == "" || app.ProjectOf(name) == f.project) && f.as.Sees(name)
 }
 
 // eventsSince returns the events after seq, the latest seq, and a channel that
@@ -219,8 +225,8 @@ func (f *liveFeed) refresh(now time.Time) {
 // refreshApps updates the apps with these names, and adds the differences to
 // change and gone.
 func (f *liveFeed) refreshApps(names []string, change *api.LiveState, gone *api.LiveRemoved) {
-	if !f.as.HasAllProjects() {
-		names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !f.as.Sees(name) })
+	if !f.showsAll() {
+		names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !f.shows(name) })
 	}
 	statuses, missing := f.cfg.Apps.StatusesOf(names)
 	for _, st := range statuses {
@@ -286,13 +292,13 @@ func (f *liveFeed) points() *api.LatestMetrics {
 	return &p
 }
 
-// visibleMetrics returns the metrics of the apps that the readers see.
+// visibleMetrics returns the metrics of the apps that the feed shows.
 func visibleMetrics[T any](f *liveFeed, byApp map[string]T) map[string]T {
-	if f.as.HasAllProjects() {
+	if f.showsAll() {
 		return byApp
 	}
 	byApp = maps.Clone(byApp)
-	maps.DeleteFunc(byApp, func(name string, _ T) bool { return !f.as.Sees(name) })
+	maps.DeleteFunc(byApp, func(name string, _ T) bool { return !f.shows(name) })
 	return byApp
 }
 
@@ -405,8 +411,8 @@ func millis(t time.Time) int64 {
 // latestUsage returns the resource usage by instance ID.
 func (f *liveFeed) latestUsage() map[string][3]float64 {
 	all := map[string][3]float64{}
-	for _, st := range f.cfg.Apps.Statuses() {
-		if !f.as.Sees(st.App.Name) {
+	for _, st := range f.cfg.Apps.ProjectStatuses(f.project) {
+		if !f.shows(st.App.Name) {
 			continue
 		}
 		for _, in := range st.Instances {

@@ -41,7 +41,7 @@ func (b schedulerBackend) Subscribe(keys ...changes.Key) *changes.Feed { return 
 func (b schedulerBackend) StatusesOf(names []string) ([]app.Status, []string) {
 	return b.s.StatusesOf(names)
 }
-func (b schedulerBackend) Statuses() []app.Status                       { return b.s.Statuses() }
+func (b schedulerBackend) ProjectStatuses(p string) []app.Status        { return b.s.ProjectStatuses(p) }
 func (b schedulerBackend) Cells() []app.Cell                            { return b.s.Cells() }
 func (b schedulerBackend) InstanceCounts() map[string]app.InstanceCount { return b.s.InstanceCounts() }
 
@@ -112,8 +112,7 @@ func largeCluster(b *testing.B, cells, perCell int) (*scheduler.Scheduler, []wir
 func BenchmarkLive(b *testing.B) {
 	s, reports := largeCluster(b, 1000, 50)
 	back := schedulerBackend{s: s}
-	f := liveFeed{cfg: &Config{Apps: back, Cells: back}}
-	f.addReader()
+	f := newLiveFeed(app.AdminToken(), "", &Config{Apps: back, Cells: back})
 	now := time.Now()
 	_, seq, _ := f.eventsSince(0, now)
 

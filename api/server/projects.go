@@ -40,8 +40,16 @@ func (s *server) listProjects(c *gin.Context) ([]app.Project, error) {
 	return all, nil
 }
 
-func (s *server) listProjectSummaries(*gin.Context) ([]api.ProjectSummary, error) {
-	return s.cfg.ProjectSummaries(), nil
+func (s *server) showProject(c *gin.Context) (app.Project, error) {
+	p := s.cfg.Projects.Project(c.Param("name"))
+	if p.Fork.IsRemoved() {
+		p = app.Project{Name: p.Name}
+	}
+	return p.For(callerOf(c)), nil
+}
+
+func (s *server) listProjectSummaries(c *gin.Context) ([]api.ProjectSummary, error) {
+	return s.cfg.ProjectSummaries(askedProject(c)), nil
 }
 
 func (s *server) changeProject(c *gin.Context, r api.ProjectChange) (app.Project, error) {

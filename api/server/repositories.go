@@ -29,9 +29,9 @@ type Repositories interface {
 	Notify(project string, h http.Header, body io.Reader) error // ErrUnauthorized unless the webhook has the secret
 }
 
-func (s *server) listRepositories(*gin.Context) ([]app.RepositoryStatus, error) {
+func (s *server) listRepositories(c *gin.Context) ([]app.RepositoryStatus, error) {
 	all := s.cfg.Repositories.Repositories()
-	volumes := s.cfg.Volumes.List()
+	volumes := s.cfg.Volumes.ListOf(askedProject(c))
 	for i, r := range all {
 		all[i].Conflicts = app.FileConflicts(volumes, r.Project)
 	}

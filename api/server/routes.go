@@ -238,6 +238,7 @@ func (s *server) routes() []route {
 		inOnly(api.PushImage, s.pushImage),
 
 		outOnly(api.ListProjects, s.listProjects),
+		outOnly(api.GetProject, s.showProject),
 		outOnly(api.ListProjectSummaries, s.listProjectSummaries),
 		inOut(api.ChangeProject, s.changeProject),
 		inOut(api.SetProjectFollow, s.setProjectFollow),

@@ -81,14 +81,20 @@ func (s *server) checkSubjects(c *gin.Context, named api.Subjects) error {
 	return checkNames(who, named.Names...)
 }
 
-// visible returns the part of an endpoint's response that the caller may see.
+// visible returns the part of an endpoint's response that the caller may see, and has asked for.
 func visible[In, Out any](c *gin.Context, e api.Endpoint[In, Out], out Out) Out {
-	who := callerOf(c)
-	if e.Filter == nil || who.HasAllProjects() {
-		return out
+	if who := callerOf(c); e.Filter != nil && !who.HasAllProjects() {
+		out = e.Filter(who, out)
 	}
-	return e.Filter(who, out)
+	if project := askedProject(c); e.Narrow != nil && project != "" {
+		out = e.Narrow(project, out)
+	}
+	return out
 }
+
+// askedProject returns the project to which the caller has limited a list, or "". visible removes the rest, so a
+// handler only needs this to save work.
+func askedProject(c *gin.Context) string { return c.Request.URL.Query().Get("project") }
 
 // checkAccess returns an ErrForbidden unless who has access to a project.
 func checkAccess(who app.Principal, project string) error {

@@ -13,7 +13,7 @@ import (
 // Secrets manages secrets, including the secrets that store services; see app.ServiceSecret. All methods can be called
 // concurrently.
 type Secrets interface {
-	Secrets() []app.Secret // sorted by name
+	Secrets(project string) []app.Secret // "": of all projects; sorted by name
 
 	// SetSecret creates or changes a secret, and replaces the containers that use the secret. With dryRun, the change
 	// is returned but not made. name is already validated.
@@ -29,8 +29,8 @@ type Secrets interface {
 	ServiceContent(service string) ([]byte, error)
 }
 
-func (s *server) listSecrets(*gin.Context) ([]app.Secret, error) {
-	return slices.DeleteFunc(s.cfg.Secrets.Secrets(), func(x app.Secret) bool {
+func (s *server) listSecrets(c *gin.Context) ([]app.Secret, error) {
+	return slices.DeleteFunc(s.cfg.Secrets.Secrets(askedProject(c)), func(x app.Secret) bool {
 		_, isService := app.SecretService(x.Name)
 		return isService
 	}), nil

@@ -106,8 +106,8 @@ type Config struct {
 	// Heartbeat is the maximum time a stream sends nothing; 0: 15 s.
 	Heartbeat time.Duration
 
-	// ProjectSummaries returns the summaries of all projects, by name. The caller owns the slice.
-	ProjectSummaries func() []api.ProjectSummary
+	// ProjectSummaries returns the summaries of a project, or with "" of all projects, by name. The caller owns the slice.
+	ProjectSummaries func(project string) []api.ProjectSummary
 }
 
 // New returns the HTTP handler of the API. The http.Server must set ReadHeaderTimeout but neither ReadTimeout nor

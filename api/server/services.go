@@ -12,10 +12,10 @@ import (
 
 // A service is stored as a secret, see app.ServiceSecret.
 
-// services returns the services whose name is wanted, with their credentials.
-func (s *server) services(wanted func(name string) bool) []app.Service {
+// services returns the services of a project, or with "" of all, whose name is wanted, with their credentials.
+func (s *server) services(project string, wanted func(name string) bool) []app.Service {
 	all := []app.Service{}
-	for _, secret := range s.cfg.Secrets.Secrets() {
+	for _, secret := range s.cfg.Secrets.Secrets(project) {
 		name, ok := app.SecretService(secret.Name)
 		if !ok || !wanted(name) {
 			continue
@@ -33,13 +33,13 @@ func (s *server) services(wanted func(name string) bool) []app.Service {
 	return all
 }
 
-func (s *server) listServices(*gin.Context) ([]app.Service, error) {
-	return s.listedServices(func(string) bool { return true }), nil
+func (s *server) listServices(c *gin.Context) ([]app.Service, error) {
+	return s.listedServices(askedProject(c)), nil
 }
 
 // listedServices is services with the variables in place of the credentials.
-func (s *server) listedServices(wanted func(name string) bool) []app.Service {
-	all := s.services(wanted)
+func (s *server) listedServices(project string) []app.Service {
+	all := s.services(project, func(string) bool { return true })
 	specs := map[string]app.ServiceSpec{}
 	for _, x := range all {
 		specs[x.Name] = x.ServiceSpec
@@ -66,7 +66,7 @@ func (s *server) showService(c *gin.Context) (app.Service, error) {
 }
 
 func (s *server) findService(wanted string) (app.Service, error) {
-	found := s.services(func(name string) bool { return name == wanted })
+	found := s.services(app.ProjectOf(wanted), func(name string) bool { return name == wanted })
 	if len(found) == 0 {
 		return app.Service{}, fmt.Errorf("service %.200q %w", wanted, app.ErrNotFound)
 	}

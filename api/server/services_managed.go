@@ -54,7 +54,8 @@ type Databases interface {
 	ChangePassword(ctx context.Context, name string, step func(string)) error
 
 	// KeptData returns the kept data of all volumes, and of the databases that the principal of ctx may enter.
-	KeptData(ctx context.Context) []app.KeptData
+	// Unless project is "", it only looks at that project.
+	KeptData(ctx context.Context, project string) []app.KeptData
 
 	// Import replaces the data in any app with a known engine, and returns the name under which the server keeps the old data. ctx has
 	// an operation that claims late. An error says what has become of the data. A read from dump may outlast the call.
@@ -138,7 +139,7 @@ func (s *server) changeDatabasePassword(c *gin.Context, _ api.None) (w work[api.
 }
 
 func (s *server) listKeptData(c *gin.Context) ([]app.KeptData, error) {
-	all := append([]app.KeptData{}, s.cfg.Databases.KeptData(c.Request.Context())...)
+	all := append([]app.KeptData{}, s.cfg.Databases.KeptData(c.Request.Context(), askedProject(c))...)
 	slices.SortFunc(all, func(a, b app.KeptData) int {
 		return cmp.Or(b.At.Compare(a.At), cmp.Compare(a.From+a.Name, b.From+b.Name))
 	})

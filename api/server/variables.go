@@ -25,13 +25,13 @@ type Variables interface {
 	Purge(project string) error
 }
 
-func (s *server) listVariables(*gin.Context) ([]app.Variable, error) {
+func (s *server) listVariables(c *gin.Context) ([]app.Variable, error) {
 	if s.cfg.Deploys == nil {
 		return nil, nil
 	}
 
 	all := s.cfg.Deploys.ListVariables()
-	services := s.listedServices(func(string) bool { return true })
+	services := s.listedServices(askedProject(c))
 	for i, v := range all {
 		if v.From == "" {
 			all[i].Hides = app.HiddenBy(map[string]string{v.Name: ""}, v.Project, services)[v.Name]
@@ -67,7 +67,7 @@ func (s *server) checkBindingsStay(project string, set map[string]string) error 
 		return nil
 	}
 
-	services := s.listedServices(func(name string) bool { return app.ProjectOf(name) == project })
+	services := s.listedServices(project)
 	hidden := app.NewlyHiddenBy(set, project, services, s.cfg.Deploys.ListVariables())
 	if len(hidden) == 0 {
 		return nil

@@ -14,6 +14,7 @@ import (
 type Volumes interface {
 	// List is sorted by app, name and index.
 	List() []app.VolumeStatus
+	ListOf(project string) []app.VolumeStatus // "": of all projects
 
 	// RemoveVolume schedules the deletion of a volume, or returns ErrConflict while an instance uses the volume.
 	RemoveVolume(ctx context.Context, id string) error
@@ -24,8 +25,8 @@ type Volumes interface {
 	ChangeVolumeSettings(ctx context.Context, r app.VolumeSettingsChange) error
 }
 
-func (s *server) listVolumes(*gin.Context) ([]app.VolumeStatus, error) {
-	return s.cfg.Volumes.List(), nil
+func (s *server) listVolumes(c *gin.Context) ([]app.VolumeStatus, error) {
+	return s.cfg.Volumes.ListOf(askedProject(c)), nil
 }
 
 func (s *server) removeVolume(c *gin.Context) error {

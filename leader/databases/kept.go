@@ -49,17 +49,17 @@ func (r record) roleOf(volume string) app.VolumeRole {
 }
 
 // KeptData implements server.Databases.
-func (m *Manager) KeptData(ctx context.Context) []app.KeptData {
+func (m *Manager) KeptData(ctx context.Context, project string) []app.KeptData {
 	const timeout, atOnce = 10 * time.Second, 4
 
-	all := app.KeptInVolumes(m.cfg.Scheduler.Volumes().List(), m.Server)
+	all := app.KeptInVolumes(m.cfg.Scheduler.Volumes().ListOf(project), m.Server)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 
 	var mu sync.Mutex
 	var asking errgroup.Group
 	asking.SetLimit(atOnce)
-	for _, s := range m.cfg.Scheduler.Statuses() {
+	for _, s := range m.cfg.Scheduler.ProjectStatuses(project) {
 		asking.Go(func() error {
 			found := m.keptByImports(ctx, s)
 			mu.Lock()

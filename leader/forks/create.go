@@ -260,7 +260,7 @@ func (m *Manager) create(ctx context.Context, o order) error {
 
 // copySecrets gives the fork the parent's secrets and services, and returns the services that lose their credentials.
 func (m *Manager) copySecrets(ctx context.Context, o order) (leftOut []string, err error) {
-	for _, s := range m.cfg.Scheduler.Secrets() {
+	for _, s := range m.cfg.Scheduler.Secrets("") {
 		name := fork.Rename(o.project, s.Name)
 		short, _ := app.SplitName(s.Name)
 		if name == s.Name || o.project.Fork.Source.Empty || o.parent.Forks.Secrets[short] != "" {

@@ -112,11 +112,14 @@ func Open(cfg Config) (m *Manager, err error) {
 }
 
 // List implements server.Forks.
-func (m *Manager) List() []app.ForkStatus {
+func (m *Manager) List(parent string) []app.ForkStatus {
 	all := []app.ForkStatus{}
 	forks := m.cfg.Scheduler.Forks()
 	names := m.cfg.Scheduler.ForkAppNames() // after the forks, so that a ready fork has all its apps
 	for _, p := range forks {
+		if parent != "" && p.Fork.Parent != parent {
+			continue
+		}
 		apps, _ := m.cfg.Apps.StatusesOf(names[p.Name])
 		all = append(all, m.status(p, apps))
 	}

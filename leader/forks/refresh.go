@@ -185,8 +185,8 @@ func (m *Manager) ownApps(name string) []app.App {
 
 // secretsIn returns the current versions of a project's secrets, including those of its services.
 func (m *Manager) secretsIn(project string) (all []app.StoredSecret) {
-	for _, s := range m.cfg.Scheduler.Secrets() {
-		if v, err := m.cfg.Scheduler.NewestSecret(s.Name); err == nil && app.ProjectOf(s.Name) == project {
+	for _, s := range m.cfg.Scheduler.Secrets(project) {
+		if v, err := m.cfg.Scheduler.NewestSecret(s.Name); err == nil {
 			all = append(all, v)
 		}
 	}

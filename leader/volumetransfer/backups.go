@@ -87,9 +87,12 @@ func (b *Backups) publish() {
 }
 
 // List returns all backups, sorted by source and then newest first.
-func (b *Backups) List(ctx context.Context) ([]app.VolumeBackup, error) {
+func (b *Backups) List(ctx context.Context) ([]app.VolumeBackup, error) { return b.ListFor(ctx, "") }
+
+// ListFor implements server.Backups.
+func (b *Backups) ListFor(ctx context.Context, project string) ([]app.VolumeBackup, error) {
 	defer b.publish()
-	return b.repos.List(ctx)
+	return b.repos.ListFor(ctx, project)
 }
 
 // Remove deletes a backup that List has returned, if the principal of ctx may.

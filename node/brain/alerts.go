@@ -42,7 +42,7 @@ func (l *leader) observe() alertrules.Input {
 		Volumes:  l.sched.Volumes().List(),
 		Releases: l.deploys.Releases(""),
 		Problems: doctorAPI{l}.Problems(),
-		Requests: l.history.FailedRequests(explain.ErrorWindow),
+		Requests: l.history.FailedRequests("", explain.ErrorWindow),
 		Findings: map[string][]app.Finding{l.node: append(doctor.BrainHost(l.cfg.DataDir), l.checkCertificates()...)},
 	}
 	in.Forks = doctor.ForksAmong(append(forks, l.sched.Forks()...)) // one may have come or gone meanwhile

@@ -29,6 +29,10 @@ func (s appsAPI) StatusIn(buffer []app.Instance, name string) (app.Status, error
 
 func (s appsAPI) Statuses() []app.Status { return s.withAddresses(s.Scheduler.Statuses()) }
 
+func (s appsAPI) ProjectStatuses(project string) []app.Status {
+	return s.withAddresses(s.Scheduler.ProjectStatuses(project))
+}
+
 func (s appsAPI) StatusesOf(names []string) (found []app.Status, missing []string) {
 	found, missing = s.Scheduler.StatusesOf(names)
 	return s.withAddresses(found), missing

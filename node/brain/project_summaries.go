@@ -12,35 +12,37 @@ import (
 )
 
 // projectSummaries implements server.Config.ProjectSummaries.
-func (l *leader) projectSummaries() (all []api.ProjectSummary) {
+func (l *leader) projectSummaries(project string) (all []api.ProjectSummary) {
 	volumes := l.sched.Volumes()
-	facts := explain.Input{Now: time.Now(), Apps: l.sched.Statuses(), Requests: l.history.FailedRequests(explain.ErrorWindow)}
+	facts := explain.Input{Now: time.Now(), Apps: l.sched.ProjectStatuses(project)}
+	facts.Requests = l.history.FailedRequests(project, explain.ErrorWindow)
 	failing := facts.FailingApps()
 	protections := doctor.Protections(doctor.ClusterInput{
 		Now:              time.Now(),
 		Cells:            l.sched.Cells(),
 		Apps:             facts.Apps,
-		Volumes:          volumes.List(),
+		Volumes:          volumes.ListOf(project),
 		Databases:        l.databasesAmong(facts.Apps),
 		BackupsOn:        l.backups.OnBrain(),
 		DirectoryBackups: volumes.LastBackups(),
 	})
 
-	names := slices.Collect(maps.Keys(protections))
-	for _, p := range l.sched.Projects() {
-		names = append(names, p.Name)
+	names := slices.AppendSeq(l.sched.ProjectsWithSettings(), maps.Keys(protections))
+	for _, st := range facts.Apps {
+		names = append(names, app.ProjectOf(st.App.Name))
 	}
 	for _, r := range l.repositories.Repositories() {
 		names = append(names, r.Project)
 	}
 
-	releases := newestReleases(slices.DeleteFunc(l.deploys.Releases(""), func(d app.Release) bool { return d.ProjectRemoved }))
+	releases := newestReleases(slices.DeleteFunc(l.deploys.Releases(project), func(d app.Release) bool { return d.ProjectRemoved }))
 	for name, r := range releases {
 		if r.State != app.ReleaseSucceeded { // after a failed first deploy, there are no apps, but the project's page says why
 			names = append(names, name)
 		}
 	}
 
+	names = slices.DeleteFunc(names, func(name string) bool { return project != "" && name != project })
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
 		fork := l.sched.Project(name).Fork

@@ -91,13 +91,17 @@ func (h *History) Series(of server.MetricsSubject, span time.Duration) api.Metri
 }
 
 // FailedRequests returns the last hour's requests, by app, of the apps that have had a failed request during the last span.
-func (h *History) FailedRequests(span time.Duration) map[string][]app.RequestCount {
+// Unless project is "", it only looks at that project.
+func (h *History) FailedRequests(project string, span time.Duration) map[string][]app.RequestCount {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 
 	now := time.Now()
 	all := map[string][]app.RequestCount{}
 	for of, s := range h.series {
+		if project != "" && app.ProjectOf(of.App) != project {
+			continue
+		}
 		if slices.ContainsFunc(s.recent(0, now, span), func(p point) bool { return p.Values[failures] > 0 }) {
 			all[of.App] = s.view(now, time.Hour).Requests()
 		}

@@ -6,14 +6,18 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"lattice/app"
 	"lattice/scheduler/placement"
 )
 
 // List returns all named volumes, sorted by app, name and index.
-func (vc *Controller) List() []app.VolumeStatus {
-	all := vc.statuses()
+func (vc *Controller) List() []app.VolumeStatus { return vc.ListOf("") }
+
+// ListOf is List for the volumes of a project, or with "" of all projects.
+func (vc *Controller) ListOf(project string) []app.VolumeStatus {
+	all := vc.statuses(func(key app.VolumeKey) bool { return project == "" || app.ProjectOf(key.Owner()) == project })
 	databases := vc.databases.Load()
 	for i, v := range all {
 		if databases != nil && v.Replaced == nil {
@@ -25,7 +29,7 @@ func (vc *Controller) List() []app.VolumeStatus {
 }
 
 // statuses is List without the roles.
-func (vc *Controller) statuses() []app.VolumeStatus {
+func (vc *Controller) statuses(isWanted func(app.VolumeKey) bool) []app.VolumeStatus {
 	edited := vc.cfg.EditedProjects()
 	vc.cfg.Mu.Lock()
 	defer vc.cfg.Mu.Unlock()
@@ -43,10 +47,15 @@ func (vc *Controller) statuses() []app.VolumeStatus {
 		}
 	}
 
-	all := make([]app.VolumeStatus, 0, len(vc.state.records))
-	users := vc.state.volumeUsers()
+	all := []app.VolumeStatus{}
+	users := sync.OnceValue(vc.state.volumeUsers)
 	for id, v := range vc.state.records {
-		apps := usersOf(v, users)
+		if !isWanted(v.VolumeKey) {
+			delete(told[id], v.Cell)
+			continue
+		}
+
+		apps := usersOf(v, users())
 		st := app.VolumeStatus{
 			StoredVolume:    v,
 			Apps:            apps,
@@ -71,7 +80,9 @@ func (vc *Controller) statuses() []app.VolumeStatus {
 	vc.state.describeCopies(all)
 	for id, cells := range told {
 		for cell, v := range cells {
-			if _, known := vc.state.records[id]; known && v.Image != nil { // a copy
+			_, known := vc.state.records[id]
+			isCopy := known && v.Image != nil
+			if isCopy || !isWanted(v.VolumeKey) {
 				continue
 			}
 			all = append(all, app.VolumeStatus{

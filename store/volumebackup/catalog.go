@@ -92,7 +92,10 @@ func fromTags(project, snapshot string, tags []string) app.VolumeBackup {
 
 // List returns all backups, sorted by source and then newest first. Without a passphrase, only archives are listed. A
 // repository that can't be read is listed as a single backup with a Problem, because the others can be used.
-func (s *Store) List(ctx context.Context) ([]app.VolumeBackup, error) {
+func (s *Store) List(ctx context.Context) ([]app.VolumeBackup, error) { return s.ListFor(ctx, "") }
+
+// ListFor is List without reading the repositories of other projects, unless project is "".
+func (s *Store) ListFor(ctx context.Context, project string) ([]app.VolumeBackup, error) {
 	all, err := s.archives(ctx)
 	var repos []*repository
 	if err == nil && s.HasPassphrase() {
@@ -120,6 +123,10 @@ func (s *Store) List(ctx context.Context) ([]app.VolumeBackup, error) {
 	}
 
 	for _, r := range repos {
+		if project != "" && r.project != project {
+			continue
+		}
+
 		some, err := s.ListProject(ctx, r.project)
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)

@@ -176,6 +176,7 @@ func (a *apiTour) changeApps() {
 	a.do(`POST /app-form {"values": {"name": "new", "image": "cluster/test", "memory-mb": "lots"}}`)
 	a.do(`GET /apps/web/form`)
 	a.do(`POST /apps/web/form {"values": {"memory-mb": "1G"}}`)
+	a.do(`GET /projects/default`)
 	a.do(`GET /projects/default/hosts`)
 	a.do(`PUT /apps/web/instances?dry_run=true {"instances": 1000}`)
 	a.do(`PUT /apps/web/instances {"instances": 2}`)

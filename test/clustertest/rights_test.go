@@ -96,6 +96,7 @@ admin editor viewer shop-editor shop-viewer:
 	GET /features
 	GET /domains
 	GET /projects
+	GET /projects/:name
 	GET /project-summaries
 	GET /hosts
 	GET /projects/:name/hosts
@@ -546,7 +547,7 @@ func (x caller) read(t *testing.T, c *clustertest.Cluster, path string) string {
 	}
 	defer resp.Body.Close()
 
-	if !strings.HasSuffix(path, "/live") {
+	if !strings.HasSuffix(req.URL.Path, "/live") {
 		text, err := io.ReadAll(resp.Body)
 		if err != nil {
 			t.Fatal(err)

@@ -57,7 +57,11 @@ export async function call(method, path, body, signal) {
 }
 
 export const get = (path, signal) => call('GET', path, undefined, signal);
+export const projectPath = (name) => '/projects/' + encodeURIComponent(name);
 export const app = (name) => '/apps/' + encodeURIComponent(name);
+
+// inProject limits the path of a list to a project, if one is given.
+export const inProject = (path, project) => (project ? `${path}?project=${encodeURIComponent(project)}` : path);
 
 // lines reads a stream of JSON lines or server-sent events and calls each with the values that arrived,
 // until signal aborts it. With a body, it posts that. It resolves to the headers when the server ends the stream.

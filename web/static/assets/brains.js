@@ -1,6 +1,7 @@
 // The brains of the cluster, and whether they can still make changes. With a single brain, none of this is shown.
 import { html, useEffect, useState } from './lib.js';
 import { get } from './api.js';
+import { poll } from './poll.js';
 import { useStore } from './store.js';
 
 // Milliseconds between two requests. With several brains, the requests also make the browser notice that its
@@ -54,19 +55,7 @@ export function BrainsNote() {
   const { all, error, silent } = useBrains(),
     { state } = useStore(500),
     several = all.length > 1;
-  useEffect(() => {
-    let timer,
-      stopped = false;
-    const poll = async () => {
-      await load();
-      if (!stopped) timer = setTimeout(poll, several ? INTERVAL : SINGLE_INTERVAL);
-    };
-    poll();
-    return () => {
-      stopped = true;
-      clearTimeout(timer);
-    };
-  }, [several, state]);
+  useEffect(() => poll(load, several ? INTERVAL : SINGLE_INTERVAL), [several, state]);
   if (!several || (!error && !risk(all))) return null;
   const others = all.filter((b) => b.api !== location.host);
   return html`<div

@@ -1,6 +1,7 @@
 // The charts of an app and of a cell.
 import { html, useEffect, useState } from './lib.js';
 import { get } from './api.js';
+import { whenVisible } from './poll.js';
 import { store } from './store.js';
 import { Chart, deployText } from './chart.js';
 import { bytes, count, mib, millis, percent, rate, since } from './format.js';
@@ -31,12 +32,14 @@ function useHistory(kind, name) {
     [history, set] = useState(() => historyOf(range, { points: [] })),
     [error, setError] = useState('');
   useEffect(() => {
-    let current = true;
-    get(`/history?${kind}=${encodeURIComponent(name)}&range=${range.id}`).then(
-      (r) => current && (set(historyOf(range, r)), setError('')),
-      (e) => current && setError(e.message),
-    );
-    return () => (current = false);
+    const ctl = new AbortController();
+    whenVisible(ctl.signal)
+      .then(() => get(`/history?${kind}=${encodeURIComponent(name)}&range=${range.id}`, ctl.signal))
+      .then(
+        (r) => ctl.signal.aborted || (set(historyOf(range, r)), setError('')),
+        (e) => ctl.signal.aborted || setError(e.message),
+      );
+    return () => ctl.abort();
   }, [name, range, store.points.at]);
   const last = history.deploys.at(-1);
   return [

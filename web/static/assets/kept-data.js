@@ -1,7 +1,7 @@
 // The data that restores, upgrades and the like have replaced, with the commands that bring it back or delete it.
 import { html } from './lib.js';
+import { inProject } from './api.js';
 import { mayChange } from './session.js';
-import { projectOf } from './store.js';
 import { Copyable, Failure, Section, Table } from './ui.js';
 import { bytes, moment, shell } from './format.js';
 import { usePolled } from './watched.js';
@@ -39,8 +39,7 @@ const Row = ({ k }) =>
 
 // KeptData lists the kept data of a project, or of all projects, if there is any.
 export function KeptData({ project }) {
-  const [{ value: all, error }] = usePolled('/kept-data', POLL_MS);
-  const shown = all?.filter((k) => !project || projectOf(k.owner) === project) ?? [];
+  const [{ value: shown = [], error }] = usePolled(inProject('/kept-data', project), POLL_MS);
   if (!shown.length) return html`<${Failure} error=${error} />`;
 
   return html`<${Section} title="Kept data" sub="No app uses this data any more. It stays until you delete it.">

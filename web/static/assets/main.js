@@ -1,7 +1,7 @@
 // The layout and the router of the dashboard.
 import { html, render, useState, useEffect, useRef } from './lib.js';
 import { call, get, keepSession, whenLoggedOut } from './api.js';
-import { connect, disconnect } from './store.js';
+import { disconnect, focus, projectOf } from './store.js';
 import { Dialogs, Toasts, go, toast } from './ui.js';
 import { session } from './session.js';
 import { Menu } from './menu.js';
@@ -82,10 +82,18 @@ function Page({ path }) {
   </div>`;
 }
 
+// projectOfPage returns the only project that a page shows, or '' for all.
+function projectOfPage(path) {
+  const [, section, name] = path.split('/');
+  if (section === 'apps' && name) return projectOf(name);
+  return (section === 'projects' && name) || '';
+}
+
 function Frame() {
   const [path, set] = useState(location.pathname),
     main = useRef(),
     first = useRef(true);
+  focus(projectOfPage(path)); // before the page renders, which mustn't take the last page's apps for its own
   useEffect(() => {
     const f = () => set(location.pathname);
     addEventListener('popstate', f);
@@ -170,7 +178,6 @@ async function redeem(code) {
 async function enter(s, set) {
   if (s.token) keepSession(s);
   Object.assign(session, s, { info: await get('/info') });
-  connect();
   set(true);
 }
 

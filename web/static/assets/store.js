@@ -1,7 +1,7 @@
 // The state of the cluster. The brain sends changes as server-sent events;
 // components are notified at most once per frame.
 import { useEffect, useState } from './lib.js';
-import { lines } from './api.js';
+import { inProject, lines } from './api.js';
 import { giveColours, takeColour } from './format.js';
 
 export const store = {
@@ -195,6 +195,16 @@ function takePoints(p) {
 }
 
 let connection = null;
+let followedProject; // '': all projects; undefined: disconnected
+
+// focus makes the store hold the apps of one project, or with '' of all. The cells are always there.
+export function focus(project) {
+  if (project === followedProject) return;
+  followedProject = project;
+  store.points = { apps: {}, cells: {} }; // the next ones may have the same time, and other apps
+  clear();
+  connect();
+}
 
 // connect follows the brain's events until disconnect is called. An EventSource couldn't send the session's token.
 export async function connect() {
@@ -202,13 +212,14 @@ export async function connect() {
   connection = new AbortController();
   const { signal } = connection;
   const receive = (events) => {
+    if (signal.aborted) return;
     store.state = 'live';
     for (const e of events) apply(e);
     changed();
   };
 
   while (!signal.aborted) {
-    await lines('/live', signal, receive).catch(() => {});
+    await lines(inProject('/live', followedProject), signal, receive).catch(() => {});
     if (signal.aborted) return;
 
     store.state = 'lost';
@@ -219,6 +230,7 @@ export async function connect() {
 
 export function disconnect() {
   connection?.abort();
+  followedProject = undefined;
   clear();
 }
 

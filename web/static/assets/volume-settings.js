@@ -1,6 +1,6 @@
 // The dialogs for the snapshot schedule, copies and failover of volumes.
 import { html } from './lib.js';
-import { call, get } from './api.js';
+import { call, get, projectPath } from './api.js';
 import { Checkbox, Choice, Field, ask, showError } from './ui.js';
 import { Schedule, Warnings, askJob, runJob } from './data-forms.js';
 import { store } from './store.js';
@@ -37,8 +37,8 @@ export const changeVolumeSettings = (v, done) =>
 // changeProjectVolumeSettings edits the settings for all volumes of a project. The form starts with those in proposed.
 export async function changeProjectVolumeSettings(project, done, proposed) {
   try {
-    const [cluster, projects] = await Promise.all([get('/volume-settings'), get('/projects')]);
-    const current = { ...cluster, ...projects.find((p) => p.name === project)?.volume_settings };
+    const [cluster, own] = await Promise.all([get('/volume-settings'), get(projectPath(project))]);
+    const current = { ...cluster, ...own.volume_settings };
     if (current.auto_failover) current.copies ??= 1;
     current.snapshots ||= !!(current.snapshot_schedule || current.copies || current.size_mb);
     const note =

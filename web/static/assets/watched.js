@@ -1,6 +1,7 @@
 // A value that the brain sends again whenever it changes.
 import { useEffect, useState } from './lib.js';
 import { follow, get } from './api.js';
+import { poll } from './poll.js';
 
 // useWatched returns the newest value of a path, undefined at first, and the state
 // of the connection: 'connecting', 'live', 'lost', or an error message.
@@ -26,22 +27,14 @@ export function usePolled(path, interval = 5000) {
   const [got, set] = useState({}),
     [round, setRound] = useState(0);
   useEffect(() => {
-    const ctl = new AbortController();
-    let timer;
-    const load = async () => {
-      const result = await get(path, ctl.signal).then(
+    const load = async (signal) => {
+      const result = await get(path, signal).then(
         (value) => ({ value, error: '' }),
         (err) => ({ error: err.message }),
       );
-      if (ctl.signal.aborted) return;
-      set((old) => ({ ...(old.path === path && old), path, ...result }));
-      timer = setTimeout(load, interval);
+      if (!signal.aborted) set((old) => ({ ...(old.path === path && old), path, ...result }));
     };
-    load();
-    return () => {
-      ctl.abort();
-      clearTimeout(timer);
-    };
+    return poll(load, interval);
   }, [path, round]);
   return [got.path === path ? got : {}, () => setRound((n) => n + 1)];
 }

@@ -1,5 +1,5 @@
 import { html } from '../lib.js';
-import { call } from '../api.js';
+import { call, inProject } from '../api.js';
 import { usePolled } from '../watched.js';
 import { Choice, Empty, Failure, Head, Icon, Section, Table, ask, toast } from '../ui.js';
 import { Advice, Cause } from '../advice.js';
@@ -70,8 +70,8 @@ function Alert({ a, done }) {
 // OpenAlerts shows the first few open alerts of a project, or of all projects. What has no alert yet follows:
 // the project's unwell services, or the cluster's problems.
 export function OpenAlerts({ project }) {
-  const [{ value: list }, load] = usePolled('/alerts'),
-    all = silencedLast(list).filter((a) => !project || a.project === project);
+  const [{ value: list }, load] = usePolled(inProject('/alerts', project)),
+    all = silencedLast(list);
   return html`${
     all.length > 0 &&
     html`<section class="alerts" aria-label="Open alerts">

@@ -47,7 +47,7 @@ export function App({ name, tab = '' }) {
     ${(tab === '' || !hasRecovered(a)) && html`<${AppExplanation} a=${a} brief=${tab !== ''} />`}
     ${
       tab === '' &&
-      html`<${AppCharts} name=${name} /><${Instances} a=${a} />${spec.volumes && html`<${VolumesOf} app=${name} />`}`
+      html`<${AppCharts} name=${name} /><${Instances} a=${a} />${spec.volumes && html`<${VolumesOf} spec=${spec} />`}`
     }
     ${tab === 'logs' && html`<${Log} path=${app(name) + '/logs'} name=${name} />`}
     ${tab === 'settings' && html`<${Settings} spec=${spec} />`}

@@ -1,6 +1,6 @@
 // The backups of the cluster, and those of one project.
 import { html, useState } from '../lib.js';
-import { call } from '../api.js';
+import { call, inProject } from '../api.js';
 import { usePolled } from '../watched.js';
 import { Empty, Failure, Head, Icon, Section } from '../ui.js';
 import { HistoryTable, Moment, TypedConfirmation, Warnings, actionsColumn, askJob, checkTyped } from '../data-forms.js';
@@ -24,9 +24,9 @@ function sourceOf(backup) {
 }
 
 // useBackups returns the status and the list of backups, and the warnings of the last backup that was made here.
-function useBackups(alsoLoad) {
+function useBackups(project, alsoLoad) {
   const [{ value: status, error }, loadStatus] = usePolled('/backup-status');
-  const [list, loadList] = usePolled('/volume-backups', LIST_POLL_MS);
+  const [list, loadList] = usePolled(inProject('/volume-backups', project), LIST_POLL_MS);
   const [warnings, warn] = useState([]);
   const load = () => {
     loadStatus();
@@ -67,7 +67,7 @@ export function Backups() {
 
 // ProjectBackups has the sections for a project's backups and restore drills.
 export function ProjectBackups({ project, loadVolumes }) {
-  const backups = useBackups(loadVolumes);
+  const backups = useBackups(project, loadVolumes);
   const { status, error, load } = backups;
   const scope = { project };
   const buttons = mayChange() && status?.passphrase && html`<${Buttons} scope=${scope} backups=${backups} />`;
@@ -132,7 +132,7 @@ function BackupList({ project, backups: { list, load } }) {
   if (list.error) return html`<${Failure} error=${list.error} />`;
   if (!list.value) return html`<div class="card pad muted">Loading…</div>`;
 
-  const shown = list.value.filter((b) => !project || projectOfBackup(b) === project).sort(newestFirst);
+  const shown = list.value.toSorted(newestFirst);
   if (!shown.length) return html`<div class="card pad muted">No backups yet.</div>`;
   return html`<${HistoryTable}
     label="Backups"

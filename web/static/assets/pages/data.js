@@ -1,9 +1,10 @@
 // A project's tab Data: its volumes, snapshots, backups and restore drills.
 import { html } from '../lib.js';
+import { inProject, projectPath } from '../api.js';
 import { usePolled } from '../watched.js';
 import { Failure, Section } from '../ui.js';
 import { mayChange } from '../session.js';
-import { isActive, projectOfVolume } from '../volume-lists.js';
+import { isActive } from '../volume-lists.js';
 import { changeProjectVolumeSettings } from '../volume-settings.js';
 import { ProjectBackups } from './backups.js';
 import { Snapshots } from './snapshots.js';
@@ -11,13 +12,13 @@ import { KeptData } from '../kept-data.js';
 import { NoVolumes, VolumeTable } from './volumes.js';
 
 export function ProjectData({ project }) {
-  const [{ value: all, error: volumesError }, load] = usePolled('/volumes', 3000);
-  const [{ value: projects, error: projectsError }] = usePolled('/projects', 30000);
-  const error = volumesError || projectsError;
-  if (!all || !projects) return error ? html`<${Failure} error=${error} />` : html`<p class="muted">Loading…</p>`;
+  const [{ value: all, error: volumesError }, load] = usePolled(inProject('/volumes', project), 3000);
+  const [{ value: own, error: projectError }] = usePolled(projectPath(project), 30000);
+  const error = volumesError || projectError;
+  if (!all || !own) return error ? html`<${Failure} error=${error} />` : html`<p class="muted">Loading…</p>`;
 
-  const parent = projects.find((p) => p.name === project)?.fork?.parent;
-  const volumes = all.filter((v) => projectOfVolume(v) === project).sort((a, b) => isActive(b) - isActive(a));
+  const parent = own.fork?.parent;
+  const volumes = all.toSorted((a, b) => isActive(b) - isActive(a));
   const hasSettings = !parent && volumes.length > 0;
   const settings = html`<button onClick=${() => changeProjectVolumeSettings(project, load)}>
     Snapshots and copies

@@ -1,7 +1,7 @@
 // The databases of a project: services that were created from a template. A password only reaches the browser on request.
 import { html, useState } from '../lib.js';
-import { get } from '../api.js';
-import { projectOf, shortName } from '../store.js';
+import { get, inProject } from '../api.js';
+import { shortName } from '../store.js';
 import { usePolled } from '../watched.js';
 import { Copyable, Empty, Failure, Icon, Section, showError } from '../ui.js';
 import { mayChange } from '../session.js';
@@ -12,8 +12,8 @@ import * as act from '../database-actions.js';
 const severities = { ready: 'ok', failing: 'bad', stopped: '' };
 
 export function Databases({ project }) {
-  const [{ value, error }, reload] = usePolled('/services', 3000);
-  const list = value?.filter((s) => s.server && projectOf(s.name) === project);
+  const [{ value, error }, reload] = usePolled(inProject('/services', project), 3000);
+  const list = value?.filter((s) => s.server);
   const add = () => act.create(project, reload).catch(showError);
   const addButton = mayChange() && html`<button onClick=${add}><${Icon} name="Plus" />Add a database</button>`;
 

@@ -1,6 +1,6 @@
 // Deploys a new Compose file, an edit of the current one, or a repository, after showing the plan.
 import { html, useEffect, useState } from '../lib.js';
-import { call, get } from '../api.js';
+import { call, get, inProject } from '../api.js';
 import { usePolled } from '../watched.js';
 import { useLoaded } from '../loaded.js';
 import { Checkbox, Head, Icon, go } from '../ui.js';
@@ -74,10 +74,10 @@ function useSearch() {
 
 export function Deploy() {
   const search = useSearch();
-  const [repositories] = usePolled('/repositories');
-  const [deploys] = usePolled('/deploys');
   const query = new URLSearchParams(search);
   const project = /^[a-z0-9-]+$/.exec(query.get('project') ?? '')?.[0];
+  const [repositories] = usePolled(inProject('/repositories', project));
+  const [deploys] = usePolled(inProject('/deploys', project));
   const crumb = html`<a href=${project ? '/projects/' + project : '/'}>${project ?? 'Projects'}</a>`;
 
   let content = html`<p class="muted">${repositories.error || deploys.error || 'Loading…'}</p>`;

@@ -1,6 +1,7 @@
 // The releases of a project, and their output.
 import { html, useEffect, useLayoutEffect, useRef, useState } from '../lib.js';
 import { call, get } from '../api.js';
+import { whenVisible } from '../poll.js';
 import { usePolled } from '../watched.js';
 import { Commit, Empty, Icon, Link, Section, Table, ask, go, useTick } from '../ui.js';
 import { draftPageOf } from '../drafts.js';
@@ -115,7 +116,7 @@ function useOutput(id) {
   const [got, set] = useState({ text: '' });
   useEffect(() => {
     const ctl = new AbortController(),
-      pause = () => new Promise((done) => setTimeout(done, RETRY));
+      pause = () => new Promise((done) => setTimeout(done, RETRY)).then(() => whenVisible(ctl.signal));
     const next = async (offset) =>
       mayChange()
         ? get(`${pathOf(id)}/output?offset=${offset ?? 0}&wait=${offset !== undefined}`, ctl.signal)

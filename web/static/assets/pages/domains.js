@@ -1,6 +1,6 @@
 // The host names of a project, with the state of their DNS records and certificates.
 import { html, useEffect } from '../lib.js';
-import { app, call } from '../api.js';
+import { app, call, projectPath } from '../api.js';
 import { shortName } from '../store.js';
 import { usePolled } from '../watched.js';
 import { Checkbox, Choice, Empty, Failure, Field, Icon, Link, Section, Table, ask, toast, warnOnce } from '../ui.js';
@@ -212,10 +212,10 @@ function removeDomain(service, route) {
 }
 
 function AllowedDomains({ project }) {
-  const [{ value: projects, error }, reload] = usePolled('/projects');
-  if (!projects) return html`<${Failure} error=${error} />`;
+  const [{ value: settings, error }, reload] = usePolled(projectPath(project));
+  if (!settings) return html`<${Failure} error=${error} />`;
 
-  const domains = projects.find((p) => p.name === project)?.domains ?? [];
+  const domains = settings.domains ?? [];
   const withdrawButton = (domain) =>
     html`<button class="quiet" aria-label=${'Withdraw ' + domain} onClick=${() => withdraw(project, domain, reload)}>
       <${Icon} name="X" />

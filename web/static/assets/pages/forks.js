@@ -1,5 +1,6 @@
 // A project's tab Forks, and the facts about a project that is a fork.
 import { html } from '../lib.js';
+import { projectPath } from '../api.js';
 import { usePolled } from '../watched.js';
 import { Empty, Facts, Failure, Icon, Link, Section, Table, go } from '../ui.js';
 import { actionsColumn } from '../data-forms.js';
@@ -36,18 +37,18 @@ function State({ fork }) {
 
 // Forks shows a project's forks, previews and fork settings. A fork has none of these, so it gets its own details.
 export function Forks({ project }) {
-  const [{ value: projects, error }, load] = usePolled('/projects', PROJECTS_POLL_MS);
-  if (!projects) return error ? html`<${Failure} error=${error} />` : html`<p class="muted">Loading…</p>`;
+  const [{ value, error }, load] = usePolled(projectPath(project), PROJECTS_POLL_MS);
+  if (!value) return error ? html`<${Failure} error=${error} />` : html`<p class="muted">Loading…</p>`;
 
-  const { fork, forks: settings = {} } = projects.find((p) => p.name === project) ?? {};
+  const { fork, forks: settings = {} } = value;
   if (fork) return html`<${Details} name=${project} />`;
   return html`<${Lists} project=${project} settings=${settings} loadSettings=${load} />
     <${ForkSettings} project=${project} settings=${settings} load=${load} />`;
 }
 
 function Lists({ project, settings, loadSettings }) {
-  const [{ value: all, error }, load] = usePolled('/forks', FORK_POLL_MS);
-  const forks = all?.filter((f) => f.parent === project) ?? [];
+  const [{ value: all, error }, load] = usePolled('/forks?parent=' + project, FORK_POLL_MS);
+  const forks = all ?? [];
   const listed = forks.filter((f) => f.purpose !== 'preview');
   const button =
     mayChange() &&
@@ -112,8 +113,8 @@ function Actions({ fork, kind = '', load, removed }) {
 
 // AboutFork shows nothing unless the project is a fork.
 export function AboutFork({ project }) {
-  const [{ value: projects }] = usePolled('/projects', PROJECTS_POLL_MS);
-  if (!projects?.some((p) => p.name === project && p.fork)) return null;
+  const [{ value }] = usePolled(projectPath(project), PROJECTS_POLL_MS);
+  if (!value?.fork) return null;
   return html`<${Details} name=${project} />
     <h2 class="section">Services</h2>`;
 }

@@ -1,5 +1,6 @@
 import { html, useEffect, useState } from '../lib.js';
 import { call, get } from '../api.js';
+import { poll } from '../poll.js';
 import { Checkbox, Empty, Failure, Head, ask } from '../ui.js';
 import { isAdmin } from '../session.js';
 import { bytes, count, isSet, shortDigests, since } from '../format.js';
@@ -61,11 +62,7 @@ function useImages() {
       ([images, registries, allowed, features]) => set({ images, registries, patterns: allowed.patterns, features }),
       (e) => set((old) => ({ ...old, error: e.message })),
     );
-  useEffect(() => {
-    load();
-    const t = setInterval(load, 5000);
-    return () => clearInterval(t);
-  }, []);
+  useEffect(() => poll(load, 5000), []);
   return [all, load];
 }
 

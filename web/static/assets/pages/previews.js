@@ -1,6 +1,6 @@
 // The previews of a project's branches.
 import { html } from '../lib.js';
-import { call, get } from '../api.js';
+import { call, get, inProject } from '../api.js';
 import { usePolled } from '../watched.js';
 import { Checkbox, Commit, Empty, Failure, Field, Icon, Link, Section, Table, ask, go, showError } from '../ui.js';
 import { actionsColumn, askJob, words } from '../data-forms.js';
@@ -22,8 +22,8 @@ const sync = (project) => call('POST', repositoryPath(project) + '/sync').catch(
 // Previews lists a project's previews. forks are all its forks, and settings its settings for previews.
 export function Previews({ project, forks, settings, loadSettings }) {
   const [{ value: previews, error }, loadPreviews] = usePolled(previewsPath(project), FORK_POLL_MS);
-  const [{ value: repositories, error: sourceError }] = usePolled('/repositories', 30000);
-  const repository = repositories?.find((r) => r.project === project);
+  const [{ value: repositories, error: sourceError }] = usePolled(inProject('/repositories', project), 30000);
+  const repository = repositories?.[0];
   const load = () => {
     loadSettings();
     loadPreviews();

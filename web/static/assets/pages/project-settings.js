@@ -1,5 +1,6 @@
 // A project's settings.
 import { html } from '../lib.js';
+import { projectPath } from '../api.js';
 import { usePolled } from '../watched.js';
 import { Failure } from '../ui.js';
 import { mayChange } from '../session.js';
@@ -10,9 +11,8 @@ import { Source } from './repository.js';
 import { ProjectAccess } from './people.js';
 
 export function ProjectSettings({ project, apps }) {
-  const [{ value: projects, error }, load] = usePolled('/projects');
+  const [{ value: settings, error }, load] = usePolled(projectPath(project));
   const [{ value: deploys = [] }] = usePolled('/deploys?project=' + project, 30000);
-  const settings = projects && (projects.find((p) => p.name === project) ?? { name: project });
   const repositories = deploys.map((d) => d.repository).filter(Boolean);
 
   return html`<${Failure} error=${error} />

@@ -1,6 +1,6 @@
 // When the apps of a project sleep, unless they have their own settings.
 import { html } from '../lib.js';
-import { call } from '../api.js';
+import { call, projectPath } from '../api.js';
 import { usePolled } from '../watched.js';
 import { Choice, Facts, Failure, Field, Section, ask } from '../ui.js';
 import { mayChange } from '../session.js';
@@ -14,12 +14,11 @@ const modes = {
 };
 
 export function ProjectSleep({ project }) {
-  const [{ value: projects, error }, reload] = usePolled('/projects');
-  if (!projects) return html`<${Failure} error=${error} />`;
+  const [{ value: settings, error }, reload] = usePolled(projectPath(project));
+  if (!settings) return html`<${Failure} error=${error} />`;
 
-  const settings = projects.find((p) => p.name === project);
-  const after = settings?.sleep_after?.replace('m0s', 'm').replace('h0m', 'h') ?? '';
-  const mode = settings?.sleep_mode ?? '';
+  const after = settings.sleep_after?.replace('m0s', 'm').replace('h0m', 'h') ?? '';
+  const mode = settings.sleep_mode ?? '';
   const change = () => changeSleep(project, { after, mode }, reload);
   return html`<${Section}
     title="Sleep"

@@ -1,5 +1,6 @@
 // A project: its services, data, logs and deploys.
 import { html } from '../lib.js';
+import { inProject } from '../api.js';
 import { projectOf, shortName, sortedApps, useStore, upCount } from '../store.js';
 import { usePolled } from '../watched.js';
 import { AppState, Empty, Head, Link, Table, Tabs, summary } from '../ui.js';
@@ -35,8 +36,8 @@ export function Project({ name, tab = '', id }) {
   const s = useStore(500),
     apps = sortedApps().filter((a) => projectOf(a.spec.name) === name && !a.spec.origin?.one_off),
     running = apps.reduce((n, a) => n + upCount(a), 0);
-  const [{ value: projects }] = usePolled('/project-summaries');
-  const project = projects?.find((p) => p.name === name);
+  const [{ value: projects }] = usePolled(inProject('/project-summaries', name));
+  const project = projects?.[0];
   return html`<${Head}
       title=${name}
       crumb=${html`<a href="/projects">Projects</a>`}

@@ -1,6 +1,6 @@
 // Where a project's code comes from.
 import { html, useState } from '../lib.js';
-import { call, get } from '../api.js';
+import { call, get, inProject } from '../api.js';
 import { usePolled } from '../watched.js';
 import { Commit, Copyable, Facts, Failure, Icon, Section, ask, showError } from '../ui.js';
 import { mayChange, session } from '../session.js';
@@ -11,8 +11,8 @@ export const repositoryPath = (project) => '/repositories/' + encodeURIComponent
 
 // Source shows the repository that a project follows, or else how to push to it.
 export function Source({ project }) {
-  const [{ value, error }, load] = usePolled('/repositories');
-  const followed = value?.find((r) => r.project === project);
+  const [{ value, error }, load] = usePolled(inProject('/repositories', project));
+  const followed = value?.[0];
   if (!value) return html`<${Failure} error=${error} />`;
   if (followed) return html`<${Repository} r=${followed} load=${load} />`;
   if (!mayChange()) return null;

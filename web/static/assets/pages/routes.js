@@ -1,5 +1,6 @@
 import { html, useEffect, useState } from '../lib.js';
 import { get } from '../api.js';
+import { poll } from '../poll.js';
 import { store, useStore } from '../store.js';
 import { session } from '../session.js';
 import { Empty, Head, Rows, Section } from '../ui.js';
@@ -7,28 +8,22 @@ import { Spark } from '../chart.js';
 import { bytes, count, millis, moment, rate } from '../format.js';
 import { ClusterDomain } from './cluster-domain.js';
 
+const ROUTES_POLL_MS = 2000;
+
 // useRoutes polls every few seconds, less often when there are many routes.
 function useRoutes() {
   const [all, set] = useState({});
   useEffect(() => {
-    let timer,
-      over = false;
-    const load = async () => {
-      let next = 2000;
+    const load = async (signal) => {
       try {
-        const list = await get('/routes');
-        next = Math.max(next, list.length);
-        if (!over) set({ list });
+        const list = await get('/routes', signal);
+        set({ list });
+        return Math.max(ROUTES_POLL_MS, list.length);
       } catch (e) {
-        if (!over) set((old) => ({ ...old, error: e.message }));
+        if (!signal.aborted) set((old) => ({ ...old, error: e.message }));
       }
-      if (!over) timer = setTimeout(load, next);
     };
-    load();
-    return () => {
-      over = true;
-      clearTimeout(timer);
-    };
+    return poll(load, ROUTES_POLL_MS);
   }, []);
   return all;
 }
@@ -41,9 +36,7 @@ function useCertificates(routeCount) {
       const list = await get('/hosts').catch(() => null); // useRoutes shows errors
       set(new Map(list?.map((h) => [h.host, h.certificate])));
     };
-    const timer = setInterval(load, 15000);
-    load();
-    return () => clearInterval(timer);
+    return poll(load, 15000);
   }, [routeCount]);
   return all;
 }

@@ -1,7 +1,7 @@
 // The secrets of a project. Nobody can read their content back.
 import { html } from '../lib.js';
-import { call, get } from '../api.js';
-import { projectOf, shortName } from '../store.js';
+import { call, get, inProject } from '../api.js';
+import { shortName } from '../store.js';
 import { usePolled } from '../watched.js';
 import { Empty, Failure, Field, Icon, Section, Table, ask } from '../ui.js';
 import { verbatim } from '../variables.js';
@@ -12,8 +12,7 @@ const pathOf = (name) => '/secrets/' + encodeURIComponent(name);
 const base64 = (text) => btoa(Array.from(new TextEncoder().encode(text), (byte) => String.fromCharCode(byte)).join(''));
 
 export function Secrets({ project }) {
-  const [{ value, error }, load] = usePolled('/secrets');
-  const list = value?.filter((secret) => projectOf(secret.name) === project);
+  const [{ value: list, error }, load] = usePolled(inProject('/secrets', project));
   const actions =
     mayChange() && html`<button onClick=${() => add(project, load)}><${Icon} name="Plus" />Add a secret</button>`;
   const columns = ['Secret', 'Used by', 'Changed', mayChange() && html`<span class="sr">Actions</span>`];
@@ -87,7 +86,7 @@ function add(project, done) {
         <${Content} form=${form} set=${set} />`,
     run: async (form) => {
       const name = fullName(form);
-      const exists = (await get('/secrets')).some((secret) => secret.name === name);
+      const exists = (await get(inProject('/secrets', project))).some((secret) => secret.name === name);
       if (exists) throw new Error(`The secret ${name} already exists. Choose another name, or change it in the list.`);
 
       await call('PUT', pathOf(name), { content: base64(form.content) });

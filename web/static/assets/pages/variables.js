@@ -1,6 +1,6 @@
 // The variables of a project. Their values only reach the browser on request.
 import { html, useState } from '../lib.js';
-import { call, get } from '../api.js';
+import { call, get, inProject } from '../api.js';
 import { usePolled } from '../watched.js';
 import { Checkbox, Copyable, Empty, Failure, Icon, Section, Table, ask, go, toast } from '../ui.js';
 import { Variables, valuesOf } from '../variables.js';
@@ -9,9 +9,8 @@ import { moment, shell, since } from '../format.js';
 import { pageOf } from './deploys.js';
 
 export function ProjectVariables({ project }) {
-  const [{ value, error }, load] = usePolled('/variables');
+  const [{ value: list, error }, load] = usePolled(inProject('/variables', project));
   const [revealed, setRevealed] = useState();
-  const list = value?.filter((v) => v.project === project);
   const hide = () => setRevealed(undefined);
   const reveal = () => get('/variables/' + project).then(setRevealed, (err) => toast(err.message));
   const edit = () => {

@@ -1,6 +1,7 @@
 // The table of volumes, and the page that lists them all.
 import { html } from '../lib.js';
-import { call } from '../api.js';
+import { call, inProject } from '../api.js';
+import { projectOf } from '../store.js';
 import { usePolled } from '../watched.js';
 import { Empty, Failure, Head, ask } from '../ui.js';
 import { TypedConfirmation, checkTyped } from '../data-forms.js';
@@ -159,10 +160,11 @@ function Actions({ v, inFork, load }) {
   ];
 }
 
-// VolumesOf shows the volumes of one app or cell, if it has any.
-export function VolumesOf({ app, cell }) {
-  const [{ value: list }, load] = usePolled('/volumes');
-  const shown = list?.filter((v) => v.apps?.includes(app) || v.cell === cell);
+// VolumesOf shows the volumes of one app or cell, if it has any. spec is the app's.
+export function VolumesOf({ spec, cell }) {
+  const mayUseOthers = !spec || spec.volumes.some((v) => v.shared && v.source.includes('.'));
+  const [{ value: list }, load] = usePolled(inProject('/volumes', !mayUseOthers && projectOf(spec.name)));
+  const shown = list?.filter((v) => v.apps?.includes(spec?.name) || v.cell === cell);
   if (!shown?.length) return null;
   return html`<h2 class="section">Volumes</h2>
     <${VolumeTable} list=${shown} load=${load} />`;

@@ -1,0 +1,34 @@
+// Repeated requests. A tab that nobody sees makes none.
+
+// whenVisible resolves as soon as the tab can be seen, or signal aborts.
+export function whenVisible(signal) {
+  return new Promise((resolve) => {
+    const check = () => {
+      if (document.hidden && !signal.aborted) return;
+      document.removeEventListener('visibilitychange', check);
+      signal.removeEventListener('abort', check);
+      resolve();
+    };
+    document.addEventListener('visibilitychange', check);
+    signal.addEventListener('abort', check);
+    check();
+  });
+}
+
+// poll calls load with an AbortSignal at once, and again interval milliseconds after each call has finished. If load
+// resolves to a number, that is the next interval. poll returns a function that ends it, as an effect needs.
+export function poll(load, interval) {
+  const ctl = new AbortController();
+  const { signal } = ctl;
+  let timer;
+  const next = async () => {
+    const pause = (await load(signal)) ?? interval;
+    if (signal.aborted) return;
+    timer = setTimeout(() => whenVisible(signal).then(() => signal.aborted || next()), pause);
+  };
+  next();
+  return () => {
+    ctl.abort();
+    clearTimeout(timer);
+  };
+}
