@@ -26,7 +26,7 @@ func newAlerts(t testing.TB) *alerts.Set {
 	failed := app.Task{Name: "import", State: app.Completed, Failed: true, Reason: "exit code 3", EndedAt: time.Now().Add(-time.Minute)}
 	set, err := alerts.Open(alerts.Config{
 		Store: &table.Memory{}, Term: context.Background(), Key: key, Log: slog.New(slog.DiscardHandler), Speed: 1e9,
-		Observe: func() alertrules.Input { return alertrules.Input{Now: time.Now(), Tasks: []app.Task{failed}} },
+		Observe: func(string) alertrules.Input { return alertrules.Input{Now: time.Now(), Tasks: []app.Task{failed}} },
 		Dialer:  func(app.AlertReceiver) egress.Dialer { return egress.Dialer{} },
 	})
 	if err != nil {

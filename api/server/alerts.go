@@ -15,7 +15,7 @@ import (
 
 // Alerts manages alerts, their receivers and silences. All methods can be called concurrently, and the caller owns their results.
 type Alerts interface {
-	Alerts() []app.Alert // the open alerts, newest first
+	Alerts(project string) []app.Alert // the open alerts, newest first; "": all, also the cluster's
 
 	Receivers() []app.AlertReceiver // sorted by name, without secrets
 	AddReceiver(r app.AlertReceiver) (app.AlertReceiver, error)
@@ -49,8 +49,8 @@ func ownProject(who app.Principal, named string) string {
 }
 
 func (s *server) listAlerts(c *gin.Context) ([]app.Alert, error) {
-	all := slices.DeleteFunc(s.cfg.Alerts.Alerts(), func(a app.Alert) bool { return callerOf(c).HasAllProjects() && a.PartOf != "" })
-	return all, nil
+	all := s.cfg.Alerts.Alerts(askedProject(c))
+	return slices.DeleteFunc(all, func(a app.Alert) bool { return callerOf(c).HasAllProjects() && a.PartOf != "" }), nil
 }
 
 func (s *server) listReceivers(*gin.Context) ([]app.AlertReceiver, error) {

@@ -44,8 +44,9 @@ type Config struct {
 	Leader  string          // the name of this brain
 	Cluster string          // names the cluster in messages
 
-	// Observe returns the state of the cluster, except for the parts that a Set knows itself.
-	Observe func() alertrules.Input
+	// Observe returns the state of the cluster, except for the parts that a Set knows itself. Unless project is "", the apps,
+	// volumes and releases of other projects may be missing.
+	Observe func(project string) alertrules.Input
 	Dialer  func(r app.AlertReceiver) egress.Dialer // for the connections to a receiver
 	Emit    func(app.Event)
 	Log     *slog.Logger
@@ -136,7 +137,7 @@ func (s *Set) check(ctx context.Context, sending *sync.WaitGroup) time.Duration 
 		return 0
 	}
 
-	conditions, now := s.detect()
+	conditions, now := s.detect("")
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
@@ -174,9 +175,9 @@ func (s *Set) check(ctx context.Context, sending *sync.WaitGroup) time.Duration 
 	return wait
 }
 
-// detect returns the current problems, and the time of the observation.
-func (s *Set) detect() ([]alertrules.Condition, time.Time) {
-	in := s.cfg.Observe()
+// detect returns the current problems, and the time of the observation. Unless project is "", only that project's are reliable.
+func (s *Set) detect(project string) ([]alertrules.Condition, time.Time) {
+	in := s.cfg.Observe(project)
 	s.mu.Lock()
 	in.Leader = s.cfg.Leader
 	in.FormerLeader = s.formerLeader
@@ -220,15 +221,15 @@ func (s *Set) save(leader string) {
 	}
 }
 
-// Alerts returns the open alerts, the newest first.
-func (s *Set) Alerts() []app.Alert {
+// Alerts returns the open alerts of a project, or with "" all of them, the newest first.
+func (s *Set) Alerts(project string) []app.Alert {
 	s.mu.Lock()
 	all := s.tracker.open()
 	watching := s.watching
 	s.mu.Unlock()
 
 	if !watching {
-		conditions, now := s.detect()
+		conditions, now := s.detect(project)
 		for _, c := range conditions {
 			hasMachine := c.PartOf == "" || slices.ContainsFunc(all, func(a app.Alert) bool { return a.ID == c.PartOf })
 			if s.tracker.lasted(c, now) && hasMachine {
@@ -237,6 +238,7 @@ func (s *Set) Alerts() []app.Alert {
 		}
 	}
 
+	all = slices.DeleteFunc(all, func(a app.Alert) bool { return project != "" && a.Project != project })
 	for i, a := range all {
 		all[i].SilencedUntil = s.silencedUntil(a, time.Now())
 	}

@@ -31,18 +31,18 @@ func (l *leader) openAlerts() (err error) {
 }
 
 // observe returns the data that 'ltc doctor' and 'ltc explain' would get from the API, except for facts that need a
-// connection.
-func (l *leader) observe() alertrules.Input {
+// connection. It implements alerts.Config.Observe.
+func (l *leader) observe(project string) alertrules.Input {
 	forks := l.sched.Forks()
 	in := alertrules.Input{
 		Now:      time.Now(),
 		Cells:    l.sched.Cells(),
-		Apps:     l.sched.Statuses(),
+		Apps:     l.sched.ProjectStatuses(project),
 		Tasks:    l.sched.Tasks(),
-		Volumes:  l.sched.Volumes().List(),
-		Releases: l.deploys.Releases(""),
+		Volumes:  l.sched.Volumes().ListOf(project),
+		Releases: l.deploys.Releases(project),
 		Problems: doctorAPI{l}.Problems(),
-		Requests: l.history.FailedRequests("", explain.ErrorWindow),
+		Requests: l.history.FailedRequests(project, explain.ErrorWindow),
 		Findings: map[string][]app.Finding{l.node: append(doctor.BrainHost(l.cfg.DataDir), l.checkCertificates()...)},
 	}
 	in.Forks = doctor.ForksAmong(append(forks, l.sched.Forks()...)) // one may have come or gone meanwhile

@@ -16,7 +16,7 @@ func (b *brain) metricsState() (s metrics.State) {
 		s.Apps = l.sched.Statuses()
 		s.Cells = l.sched.Cells()
 		s.Volumes = l.sched.Volumes().List()
-		s.Alerts = l.alerts.Alerts()
+		s.Alerts = l.alerts.Alerts("")
 	}
 	return s
 }

@@ -3,7 +3,7 @@
 ##@ Benchmarks
 
 .PHONY: bench
-bench: bench-start bench-images bench-network bench-logs bench-router bench-scheduler bench-scale bench-failover bench-compose bench-idle bench-deploy bench-volumes bench-backups bench-sleep bench-forks bench-rewind bench-growth ## run all benchmarks
+bench: bench-start bench-images bench-network bench-logs bench-router bench-scheduler bench-scale bench-failover bench-compose bench-idle bench-deploy bench-volumes bench-backups bench-sleep bench-forks bench-rewind ## run all benchmarks
 
 # An older revision to compare with: make bench-router BASE=c70caecc
 BASE_DIR = $(CACHE)/base/$(BASE)
@@ -33,8 +33,8 @@ bench-compose: docker build ## up, restart, run and down of five services, besid
 
 # One round takes 15 minutes.
 .PHONY: bench-idle
-bench-idle: docker build ## what a quiet cluster costs in CPU time, memory and writes, beside Docker; ROUNDS=3 gives medians
-	@test/bench/idle.sh bin/lattice $(DOCKER) $(ROUNDS)
+bench-idle: docker build bin/bench-growth ## what a quiet cluster costs in CPU time, memory and writes, beside Docker; ROUNDS=3 gives medians
+	@test/bench/idle.sh bin/lattice $(DOCKER) bin/bench-growth $(ROUNDS)
 
 .PHONY: bench-deploy
 bench-deploy: docker build ## a one-line change from git push to the new answer, beside docker compose up -d --build
@@ -126,10 +126,12 @@ bench-rewind: build ## what point-in-time recovery costs PostgreSQL, how fast it
 
 # An older build: make bench-growth ARGS='-lattice PATH'
 .PHONY: bench-growth
-bench-growth: docker build ## CPU time of a deploy and of a dashboard page beside 60 silent projects; of ltc's start beside docker's
-	@tool/apt-install chromium busybox-static
-	$(GO) build -o bin/bench-growth ./test/bench/growth
+bench-growth: docker build bin/bench-growth ## the last part of bench-idle: a deploy and a dashboard page beside 60 silent projects; ltc's start
 	@bin/bench-growth -docker $(DOCKER)/usr/bin/docker $(ARGS)
+
+bin/bench-growth: FORCE
+	@tool/apt-install chromium busybox-static
+	$(GO) build -o $@ ./test/bench/growth
 
 .PHONY: bench-router
 bench-router: $(if $(BASE),$(BASE_DIR)/bin/bench-router) ## the router beside nginx, HAProxy, Caddy and httputil.ReverseProxy

@@ -1,15 +1,16 @@
 #!/bin/bash
 # Measures what the platform's own processes cost while 30 Compose services do little, beside Docker in the same two minutes.
 #
-#   idle.sh LATTICE DOCKER_INSTALLATION [ROUNDS]
+#   idle.sh LATTICE DOCKER_INSTALLATION BENCH_GROWTH [ROUNDS]
 #
 # The platform's processes are all those in its host's network namespace, and their CPU time includes the children that they have
 # waited for. The last line is JSON with Lattice's ratios to Docker: the medians of the rounds, and for memory the worst workload's.
+# It includes the figures of test/bench/growth.
 set -euo pipefail
-[ $# -ge 2 ] || { sed -n '4s/^# *//p' "$0" >&2; exit 2; }
+[ $# -ge 3 ] || { sed -n '4s/^# *//p' "$0" >&2; exit 2; }
 
 site=$(realpath "$(dirname "$0")/../conformance/site")
-rounds=${3:-1}
+rounds=${4:-1}
 services=30
 settle_seconds=75
 measure_seconds=120
@@ -87,15 +88,21 @@ measure() {
 }
 
 mkdir "$dir/idle"
-cd "$dir/idle"
+pushd "$dir/idle" >/dev/null
 for _ in $(seq "$rounds"); do
 	for workload in silent logging checked; do
 		measure $workload
 	done
 done
+popd >/dev/null
 remove_sites
 
-jq --raw-input --null-input --compact-output '
+for _ in $(seq "$rounds"); do
+	"$3" -lattice "$1" -docker "$2/usr/bin/docker" | tee "$dir/log"
+	tail -1 "$dir/log" >>"$dir/growth"
+done
+
+jq --raw-input --null-input --compact-output --slurpfile growth "$dir/growth" '
 	def median: sort | .[length / 2 | floor] | . * 100 | round / 100;
 	def ratio($workload; $column): map(select(.[0] == $workload) | (.[$column] | tonumber) / ([.[$column + 3] | tonumber, 1] | max)) | median;
 	[inputs | split(" ")] | {
@@ -104,5 +111,8 @@ jq --raw-input --null-input --compact-output '
 		written_logging: ratio("logging"; 3),
 		cpu_checked: ratio("checked"; 1),
 		written_checked: ratio("checked"; 3),
-		memory: [ratio("silent", "logging", "checked"; 2)] | max
+		memory: [ratio("silent", "logging", "checked"; 2)] | max,
+		deploy_cpu_growth: [$growth[].deploy_cpu_growth] | median,
+		dashboard_cpu_growth: [$growth[].dashboard_cpu_growth] | median,
+		cli_cpu: [$growth[].cli_cpu] | median
 	}' "$dir/results"
