@@ -90,7 +90,8 @@ func cgroupNumber(file string) (int64, error) {
 // removeCgroup deletes what is left of the container's cgroup in all
 // hierarchies.
 func (r *Runtime) removeCgroup(guid string) error {
-	defer r.usages.Delete(guid)
+	defer r.usages.forget(guid)
+	defer r.listeners.forget(guid)
 	return removeCgroupDirs(filepath.Join(cgroupRoot, r.id, guid))
 }
 

@@ -86,11 +86,13 @@ type Runtime struct {
 	checking       sync.Mutex   // held while an unpacked layer is checked
 	scanning       sync.Mutex   // held while all blobs are checked; guards blobsDropped
 	blobsDropped   time.Time    // when damaged blobs were last deleted
-	usages         sync.Map     // by GUID: measuredUsage
 	intactLayers   sync.Map     // by chain ID, see dropDamagedLayers
 	intactBlobs    sync.Map     // by digest.Digest, see checkBlob
 	awaitingClient sync.Map     // by GUID: *attachment, see attachEarly
 	volumeLocks    sync.Map     // by directory: *sync.Mutex, held while a volume is prepared
+
+	usages    idleCache[cells.Usage]
+	listeners idleCache[[]app.Listener]
 }
 
 var _ cells.Runtime = (*Runtime)(nil)

@@ -10,15 +10,29 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode"
 
 	"lattice/app"
 	"lattice/internal/sockets"
 )
 
+// maxListenersAge limits how long the listeners of a container that doesn't run are taken to be the same.
+const maxListenersAge = 10 * time.Minute
+
 // Listeners implements cells.Runtime. The result omits sockets that no process of the container owns, such as port
 // forwarding sockets. Unix sockets are listed only if the container has no other listeners.
 func (r *Runtime) Listeners(_ context.Context, guid string) ([]app.Listener, error) {
+	cpu, err := r.cpuTime(guid)
+	if err != nil {
+		return r.findListeners(guid)
+	}
+
+	all, err := r.listeners.get(guid, cpu, maxListenersAge, func() ([]app.Listener, error) { return r.findListeners(guid) })
+	return slices.Clone(all), err
+}
+
+func (r *Runtime) findListeners(guid string) ([]app.Listener, error) {
 	pids, err := r.processes(guid)
 	if err != nil {
 		return nil, fmt.Errorf("list the processes of container %s: %w", guid, err)

@@ -17,35 +17,29 @@ import (
 // meanwhile, by taking pages away.
 const maxUsageAge = time.Minute
 
-// A measuredUsage is the last complete measurement of a container.
-type measuredUsage struct {
-	cells.Usage
-	at time.Time
-}
-
-// Usage returns the current resource usage of the container. If it has used no CPU time since the last call, it can't have
-// allocated memory or lost a process either, which saves reading the other files.
+// Usage returns the current resource usage of the container.
 func (r *Runtime) Usage(_ context.Context, guid string) (cells.Usage, error) {
-	cpu, err1 := r.cpuTime(guid)
-	if last, ok := r.usages.Load(guid); ok && err1 == nil {
-		if last := last.(measuredUsage); last.CPU == cpu && time.Since(last.at) < maxUsageAge {
-			return last.Usage, nil
-		}
-	}
-
-	mem, err2 := r.memoryUsage(guid)
-	err := errors.Join(err1, err2)
+	usage, err := r.usage(guid)
 	if errors.Is(err, fs.ErrNotExist) {
 		return cells.Usage{}, fmt.Errorf("container %s is not running: %w", guid, app.ErrNotFound)
 	}
 	if err != nil {
 		return cells.Usage{}, fmt.Errorf("read usage of container %s: %w", guid, err)
 	}
-
-	oom, _ := r.oom(guid) // the container has just ended, or the kernel doesn't count kills
-	usage := cells.Usage{MemoryBytes: mem, CPU: cpu, OOM: oom}
-	r.usages.Store(guid, measuredUsage{usage, time.Now()})
 	return usage, nil
+}
+
+func (r *Runtime) usage(guid string) (cells.Usage, error) {
+	cpu, err := r.cpuTime(guid)
+	if err != nil {
+		return cells.Usage{}, err
+	}
+
+	return r.usages.get(guid, cpu, maxUsageAge, func() (cells.Usage, error) {
+		mem, err := r.memoryUsage(guid)
+		oom, _ := r.oom(guid) // the container has just ended, or the kernel doesn't count kills
+		return cells.Usage{MemoryBytes: mem, CPU: cpu, OOM: oom}, err
+	})
 }
 
 // memoryUsage excludes the page cache, except for files that processes have mapped. Without a memory limit, the cache
