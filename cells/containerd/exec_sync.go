@@ -7,8 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -21,13 +23,15 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/internal/backoff"
 )
 
 const (
 	maxOutput = 4 << 10
 	// execKillTimeout limits how long a killed exec may take to end, and how long a finished exec may keep the output
 	// open, for example because of child processes.
-	execKillTimeout = 2 * time.Second
+	execKillTimeout  = 2 * time.Second
+	execKillInterval = 100 * time.Millisecond
 
 	// If runc can't start a command, it exits with runcFailed, and prints the reason after runcFailure.
 	runcFailed  = 255
@@ -70,13 +74,8 @@ func (r *Runtime) execSync(ctx context.Context, guid string, args []string) (cod
 	cmd.Stdin = bytes.NewReader(description) // it has the container's variables, so it mustn't be in a file
 	cmd.Stdout = &out
 	cmd.Stderr = &out
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C only ends lattice
-	cmd.WaitDelay = execKillTimeout
-	cmd.Cancel = func() error { // runc passes signals on, and at the first, lattice-init kills all that belongs to the command
-		return errors.Join(cmd.Process.Signal(syscall.SIGTERM), cmd.Process.Signal(syscall.SIGCONT))
-	}
 
-	err = cmd.Run()
+	err = r.runToItsEnd(cmd, guid)
 	output = string(out.tail)
 	exit, hasExited := errors.AsType[*exec.ExitError](err)
 	if ctx.Err() != nil || !hasExited || !exit.Exited() {
@@ -86,6 +85,63 @@ func (r *Runtime) execSync(ctx context.Context, guid string, args []string) (cod
 		return 0, "", errors.New(reason)
 	}
 	return exit.ExitCode(), output, nil
+}
+
+// runToItsEnd runs cmd, which is runc. The command in the container ends with cmd's context, and with this process.
+func (r *Runtime) runToItsEnd(cmd *exec.Cmd, guid string) error {
+	runtime.LockOSThread() // runc gets Pdeathsig when its parent thread ends, so no other goroutine may end this thread
+	defer runtime.UnlockOSThread()
+
+	running, ended := context.WithCancel(context.Background())
+	defer ended()
+
+	cmd.Cancel = func() error { // runc passes signals on, and at the first, lattice-init kills all that belongs to the command
+		go r.killCommand(running, guid, cmd.Process.Pid)
+		return errors.Join(cmd.Process.Signal(syscall.SIGTERM), cmd.Process.Signal(syscall.SIGCONT))
+	}
+	cmd.WaitDelay = execKillTimeout
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM} // with Setpgid, Ctrl-C only ends lattice
+	return cmd.Run()
+}
+
+// killCommand kills what runc has started in a container, until ctx is done. A command can keep lattice-init stopped, and killing
+// only runc would leave both behind. lattice-init is killed last, because the container's first process may not collect zombies.
+func (r *Runtime) killCommand(ctx context.Context, guid string, runcPID int) {
+	began := time.Now()
+	for backoff.Sleep(ctx, execKillInterval) {
+		signal := syscall.SIGCONT
+		if time.Since(began) > execKillTimeout/2 {
+			signal = syscall.SIGKILL
+		}
+
+		children := r.childrenIn(guid)
+		for _, first := range children[runcPID] {
+			for doomed := children[first]; len(doomed) > 0; doomed = doomed[1:] {
+				_ = syscall.Kill(doomed[0], syscall.SIGKILL) // it fails if the process has ended
+				doomed = append(doomed, children[doomed[0]]...)
+			}
+			_ = syscall.Kill(first, signal)
+		}
+	}
+}
+
+// childrenIn returns the processes of a container by their parent.
+func (r *Runtime) childrenIn(guid string) map[int][]int {
+	pids, _ := r.processes(guid) // those that can't be listed end with the container
+	children := map[int][]int{}
+	for _, pid := range pids {
+		parent := parentOf(pid)
+		children[parent] = append(children[parent], pid)
+	}
+	return children
+}
+
+// parentOf returns the PID of a process's parent, or 0 if the process has ended.
+func parentOf(pid int) (parent int) {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	_, rest, _ := strings.Cut(string(status), "\nPPid:")
+	_, _ = fmt.Sscan(rest, &parent)
+	return parent
 }
 
 // syncProcess returns the description of the process for ExecSync.

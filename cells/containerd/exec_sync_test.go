@@ -1,12 +1,14 @@
 package containerd_test
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/cells/containerd"
 	"lattice/test/tier"
 )
 
@@ -65,4 +67,35 @@ func TestChecksTellTheirFailureFromRuncs(t *testing.T) {
 	if _, _, err := r.ExecSync(t.Context(), "ended", command); !errors.Is(err, app.ErrNotFound) {
 		t.Errorf("in a container that has ended: got %v, want ErrNotFound", err)
 	}
+}
+
+func TestChecksCantOutstayTheirTime(t *testing.T) {
+	tier.Integration(t)
+	r := open(t, config(t))
+	start(t, r, "jail", nil, "run")
+
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	ended := make(chan error, 1)
+	go func() {
+		_, _, err := r.ExecSync(ctx, "jail", []string{"/bin/app", "jailer"})
+		ended <- err
+	}()
+
+	eventually(t, func() bool { return runs(t, r, "jail", "sleep") })
+	cancel()
+	if err := <-ended; !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v, want Canceled", err)
+	}
+	eventually(t, func() bool { return !runs(t, r, "jail", "jailer") && !runs(t, r, "jail", "sleep") })
+}
+
+// runs reports whether a container has a process with a word in its command line.
+func runs(t *testing.T, r *containerd.Runtime, guid, word string) bool {
+	t.Helper()
+	all, err := procs(r, guid)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.Contains(all, word)
 }

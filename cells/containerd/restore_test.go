@@ -54,6 +54,12 @@ func child(dir string) int {
 		}
 	}
 
+	// This check never ends by itself.
+	go r.ExecSync(ctx, "counts", []string{"/bin/app", "stubborn"})
+	for all := ""; !strings.Contains(all, "\n/bin/app stubborn"); time.Sleep(10 * time.Millisecond) {
+		all, _ = procs(r, "counts")
+	}
+
 	// The test closes our input once the container to pause has installed its signal handler.
 	fmt.Println("started")
 	_, _ = io.Copy(io.Discard, os.Stdin)
@@ -157,6 +163,9 @@ func TestSurvivesCrash(t *testing.T) {
 	if err := r.Resume(t.Context(), "paused"); !errors.Is(err, app.ErrNotFound) {
 		t.Errorf("resuming a container that has ended: got %v", err)
 	}
+
+	// The check has ended with the process that was waiting for it.
+	eventually(t, func() bool { return !runs(t, r, "counts", "stubborn") })
 
 	// The output continues without a gap.
 	eventually(t, func() bool { return lines(t, cfg, "counts") > before+10 })

@@ -63,6 +63,16 @@ func main() {
 		signal.Ignore(syscall.SIGTERM)
 		fmt.Println("running")
 		time.Sleep(time.Hour)
+	case "jailer": // keeps its parent stopped
+		parent := os.Getppid()
+		child([]string{"sleep"}, os.Stdin, os.Stdout)
+		for range 8 {
+			go func() {
+				for syscall.Kill(parent, syscall.SIGSTOP) == nil {
+				}
+			}()
+		}
+		time.Sleep(time.Hour)
 	case "count": // prints a number every 10 ms
 		for i := 0; ; i++ {
 			fmt.Println(i)
