@@ -66,5 +66,9 @@ func (s *server) showProfile(c *gin.Context) {
 		s.respondError(c, api.Errorf(app.ErrNotFound, "there is no profile %.40q: choose one of %s", name, strings.Join(profiling.Names, ", ")))
 		return
 	}
+	if err := profiling.CheckSeconds(c.Query("seconds")); err != nil {
+		s.respondError(c, app.Invalid("%v", err))
+		return
+	}
 	profiling.Handler(name).ServeHTTP(c.Writer, c.Request)
 }
