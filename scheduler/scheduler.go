@@ -77,9 +77,9 @@ type Config struct {
 	OpenRequests func(in app.Instance, out time.Time) app.OpenRequests
 	// EmitEvent receives all events, and must return quickly.
 	EmitEvent func(app.Event)
-	// TaskDeleted is called after a task has been deleted.
-	TaskDeleted func(task string)
-	Log         *slog.Logger
+	// TasksDeleted is called after tasks have been deleted. Until it returns, nothing else can be changed.
+	TasksDeleted func(names ...string)
+	Log          *slog.Logger
 
 	// DefaultEgress returns the egress limit for a project without such a setting, or nil. The function must return
 	// quickly, and must not call the Scheduler.
@@ -201,8 +201,8 @@ func New(cfg Config) (*Scheduler, error) {
 	if cfg.SeenDead == nil {
 		cfg.SeenDead = func(string) bool { return false }
 	}
-	if cfg.TaskDeleted == nil {
-		cfg.TaskDeleted = func(string) {}
+	if cfg.TasksDeleted == nil {
+		cfg.TasksDeleted = func(...string) {}
 	}
 	if cfg.ReservedPorts == nil {
 		cfg.ReservedPorts = func() map[int]string { return nil }

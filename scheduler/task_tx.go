@@ -55,8 +55,8 @@ func (tx *taskTx) commit() error {
 		return err
 	}
 	tx.s.emitTaskEvents(tx.events)
-	for name := range tx.deleted {
-		tx.s.cfg.TaskDeleted(name)
+	if len(tx.deleted) > 0 {
+		tx.s.cfg.TasksDeleted(slices.Collect(maps.Keys(tx.deleted))...)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lattice/internal/backoff"
+	"lattice/internal/diskspace"
 	"lattice/internal/notify"
 )
 
@@ -27,8 +28,11 @@ type Deferral struct {
 }
 
 // NewDeferral returns a Deferral that defers lines while mayDefer returns true. Whoever makes mayDefer false must then call CatchUp.
+// An earlier process may have deferred lines, too, so CatchUp also waits for the Shipper's first delivery.
 func NewDeferral(mayDefer func() bool) *Deferral {
-	return &Deferral{mayDefer: mayDefer, wanted: notify.NewSignal()}
+	d := &Deferral{mayDefer: mayDefer, wanted: notify.NewSignal()}
+	d.begin()
+	return d
 }
 
 // CatchUp returns when the deferred lines have been delivered, when their delivery has failed, or after two seconds.
@@ -60,6 +64,17 @@ func (d *Deferral) begin() bool {
 	return true
 }
 
+// isPending reports whether there may be lines that are only undelivered because they were deferred.
+func (d *Deferral) isPending() bool {
+	if d == nil {
+		return false
+	}
+
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.caughtUp != nil
+}
+
 // end releases the callers of CatchUp.
 func (d *Deferral) end() {
 	if d == nil {
@@ -74,7 +89,8 @@ func (d *Deferral) end() {
 	}
 }
 
-// deferLines returns when the deferred lines are due: at the next scan, for a reader, or because they're becoming many.
+// deferLines returns when the deferred lines are due: at the next scan, for a reader, because they're becoming many, or because
+// the disk is filling up.
 func (s *shipperState) deferLines(ctx context.Context) {
 	deferred := map[string]time.Time{} // by GUID: when a segment was last added to the log, or deleted
 	for due := false; !due; {
@@ -84,7 +100,7 @@ func (s *shipperState) deferLines(ctx context.Context) {
 		case <-s.Deferral.wanted:
 			due = true
 		case now := <-time.After(backoff.UntilTick(pollInterval)):
-			due = !now.Before(s.nextScan) || !s.setChangesAside(deferred) || s.hasNewSegments(deferred)
+			due = !now.Before(s.nextScan) || !s.setChangesAside(deferred) || s.hasNewSegments(deferred) || !s.hasRoom()
 		}
 	}
 
@@ -147,3 +163,6 @@ func (s *shipperState) hasNewSegments(deferred map[string]time.Time) bool {
 	}
 	return false
 }
+
+// hasRoom reports whether the sink can be expected to take deferred lines later. Once the disk is full, nobody could read them.
+func (s *shipperState) hasRoom() bool { return diskspace.Measure(s.Root).Room() > 0 }

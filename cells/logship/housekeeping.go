@@ -126,6 +126,9 @@ func (s *shipperState) pruneLogs(now time.Time) {
 		s.deleteLog(e)
 	}
 
+	if s.Deferral.isPending() { // the sink hasn't been offered their last lines yet
+		empty = nil
+	}
 	for _, e := range empty {
 		s.truncateLog(e)
 	}

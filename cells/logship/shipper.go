@@ -115,7 +115,7 @@ func (s *Shipper) loop(ctx context.Context, sh *shipperState) {
 func (s *shipperState) awaitWork(ctx context.Context, poll *time.Timer) {
 	if s.isCaughtUp() {
 		s.Deferral.end()
-		if s.Deferral.begin() {
+		if s.Deferral != nil && s.hasRoom() && s.Deferral.begin() {
 			s.deferLines(ctx)
 			return
 		}

@@ -54,6 +54,7 @@ func newShipperState(s *Shipper, w *dirWatcher) *shipperState {
 		logs:        map[string]*tail{},
 		unknownDirs: map[string]bool{},
 		nextPrune:   time.Now().Add(pruneInterval),
+		resumed:     time.Now(),
 	}
 }
 

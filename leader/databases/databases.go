@@ -47,6 +47,9 @@ type Config struct {
 
 	Operations *operations.Runner
 
+	// CreateApp is Scheduler.Create, and hides the logs of an earlier app with the same name.
+	CreateApp func(ctx context.Context, a app.App) (app.App, error)
+
 	// CheckEntry returns an error unless the principal of ctx may run code in an app.
 	CheckEntry func(ctx context.Context, name string, a app.App) error
 
@@ -275,7 +278,7 @@ func (m *Manager) createApp(
 			return err
 		}
 	}
-	if _, err = m.cfg.Scheduler.Create(ctx, a); err != nil && !existed {
+	if _, err = m.cfg.CreateApp(ctx, a); err != nil && !existed {
 		_ = m.archives.Delete(name)
 		_ = m.records.Delete(name) // records without data do no harm
 	}

@@ -388,9 +388,7 @@ func (m *Manager) scrub(ctx context.Context, o order, apps []app.App) error {
 func (m *Manager) install(ctx context.Context, name string, apps []app.App) error {
 	names := m.cfg.Scheduler.AppNames(name)
 	err := m.cfg.Scheduler.ReplaceForkApps(app.WithPrincipal(ctx, app.System()), name, m.cfg.Databases.WithForkArgs(apps))
-	for _, full := range append(names, m.cfg.Scheduler.AppNames(name)...) {
-		m.cfg.ForgetLogs(full)
-	}
+	m.cfg.ForgetLogs(append(names, m.cfg.Scheduler.AppNames(name)...)...)
 	return err
 }
 

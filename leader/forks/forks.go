@@ -63,7 +63,7 @@ type Config struct {
 	CheckPreviews func(who app.Principal, p app.Project, next app.PreviewSettings) error
 
 	Accounts   func() []app.Principal // returns all users and named tokens
-	ForgetLogs func(name string)
+	ForgetLogs func(names ...string)
 	Emit       func(app.Event)
 	Log        *slog.Logger
 }

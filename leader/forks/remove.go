@@ -196,9 +196,7 @@ func (m *Manager) removeContainers(ctx context.Context, name string) (err error)
 		return err != nil || !sched.HasContainers(name)
 	})
 
-	for _, full := range names { // with the lines from while they stopped
-		m.cfg.ForgetLogs(full)
-	}
+	m.cfg.ForgetLogs(names...) // with the lines from while they stopped
 	return errors.Join(err, interrupted)
 }
 

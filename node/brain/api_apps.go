@@ -71,16 +71,12 @@ func (s appsAPI) Create(ctx context.Context, a app.App) (app.App, error) {
 		return a, err
 	}
 	if a, err = s.l.images.WithConfig(ctx, a); err == nil {
-		s.l.logs.CatchUp() // or the app would inherit the deferred lines of an earlier one with its name
-		a, err = s.Scheduler.Create(ctx, a)
+		a, err = s.l.createApp(ctx, a)
 	}
 	if err != nil {
 		undo()
-		return a, err
 	}
-
-	s.l.logs.Forget(a.Name)
-	return a, nil
+	return a, err
 }
 
 // Update resolves the image again if the image has changed, if pull is set, if a.Digest is where the tag has moved to,

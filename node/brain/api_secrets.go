@@ -75,6 +75,7 @@ func (l *leader) openServices() (err error) {
 		Images:     l.images,
 		Secrets:    secretsAPI{l.sched, l.store.SecretsKey(), l},
 		Sessions:   execAPI{l.broker, l},
+		CreateApp:  l.createApp,
 		CheckEntry: l.checkEntry,
 		Operations: l.operations,
 		BackUp:     l.backups.BackUpAsPlanned,

@@ -176,7 +176,7 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 		NetworkRange:      networkRange,
 		NeedsHostPorts:    func(cell string) (needs, certain bool) { return l.tunnels.NeedsHostPorts(cell, time.Now()) },
 		EmitEvent:         l.journal.Emit,
-		TaskDeleted:       func(task string) { l.logs.Forget(task) },
+		TasksDeleted:      l.forgetLogs,
 	})
 	if err != nil {
 		return nil, err

@@ -45,13 +45,25 @@ func (s logSink) SendLogs(ctx context.Context, lines []app.LogLine) error {
 }
 
 // mayDeferLogs reports whether the cell in this process may leave new lines on its disk for now. They're as safe there as in the
-// brain's store on the same machine, unless other brains would get a copy, and those count as followers.
-func (b *brain) mayDeferLogs() bool { return b.leader.Load() != nil && !b.logs.IsFollowed() }
+// brain's store on the same machine, unless there are other brains: one of them may lead at any time, and couldn't ask for the lines.
+func (b *brain) mayDeferLogs() bool { return b.quorum.Single() && !b.logs.IsFollowed() }
 
-// forgetLogs hides all lines that an app has written so far.
-func (b *brain) forgetLogs(name string) {
+// forgetLogs hides all lines that apps or tasks have written so far.
+func (b *brain) forgetLogs(names ...string) {
 	b.logs.CatchUp()
-	b.logs.Forget(name)
+	for _, name := range names {
+		b.logs.Forget(name)
+	}
+}
+
+// createApp is Scheduler.Create for an app that must not inherit the lines of an earlier app or task with its name.
+func (l *leader) createApp(ctx context.Context, a app.App) (app.App, error) {
+	l.logs.CatchUp() // afterwards, it might deliver the new app's first lines
+	a, err := l.sched.Create(ctx, a)
+	if err == nil {
+		l.logs.Forget(a.Name)
+	}
+	return a, err
 }
 
 // checkLogs reports whether lines can be stored, and whether any were lost.

@@ -2,6 +2,7 @@ package clustertest_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -105,7 +106,9 @@ func testASearchFindsDeferredLines(t *testing.T) {
 	p.Brain.Stop()
 	p.Brain.Start()
 	want = append(want, "before a restart")
-	p.Wait("the deferred line arrives after a restart", func() bool { return slices.Equal(p.search(), want) })
+	if got := p.search(); !slices.Equal(got, want) {
+		t.Errorf("after a restart, a search found %q, want %q", got, want)
+	}
 }
 
 func TestLinesArentDeferredForAFollower(t *testing.T) {
@@ -174,6 +177,49 @@ func testDeferredLinesArentInherited(t *testing.T) {
 	p.say("new")
 	if got := p.search(); !slices.Equal(got, []string{"new"}) {
 		t.Errorf("the new app has the lines %q", got)
+	}
+}
+
+func TestDeletedTasksLeaveNoLines(t *testing.T) { clustertest.Virtual(t, testDeletedTasksLeaveNoLines) }
+
+func testDeletedTasksLeaveNoLines(t *testing.T) {
+	p := newParrot(t)
+	p.Program("tell", func(process *clustertest.Process) int {
+		process.Sleep(5 * time.Second)
+		process.Println("a secret")
+		return 0
+	})
+	task := app.Task{Name: "job", App: app.App{Spec: app.Spec{Image: clustertest.Image, Command: []string{"tell"}}}}
+	must(p.CreateTask(t.Context(), task))(t)
+	waitForTask(t, p.Cluster, "job")
+	time.Sleep(time.Second)
+	must(0, p.DeleteTask(t.Context(), "job"))(t)
+
+	err := p.LogsOfApps(t.Context(), []string{"job"}, api.LogOptions{Lines: -1}, func(l app.LogLine) error {
+		t.Errorf("the deleted task still has the line %q", l.Text)
+		return nil
+	})
+	if !errors.Is(err, app.ErrNotFound) {
+		t.Errorf("got %v, want ErrNotFound", err)
+	}
+}
+
+func TestDatabasesInheritNoLines(t *testing.T) { clustertest.Virtual(t, testDatabasesInheritNoLines) }
+
+func testDatabasesInheritNoLines(t *testing.T) {
+	c := addDatabasePrograms(t, clustertest.NewWithCell(t))
+	c.Program("tell", func(process *clustertest.Process) int {
+		<-process.Stopped
+		process.Println("a secret")
+		return 0
+	})
+	c.Create("db.shop", 1, app.Spec{Command: []string{"tell"}, Check: app.Check{Type: app.CheckNone}})
+	must(0, c.RemoveApp(t.Context(), "db.shop", false))(t)
+	time.Sleep(5 * time.Second)
+
+	c.create("db.shop")
+	if hasLine(t, c.Cluster, "db.shop", "a secret") {
+		t.Error("the database has a line of the app that had its name")
 	}
 }
 
