@@ -33,8 +33,7 @@ const (
 func (in *instance) enforceDiskQuota(ctx context.Context, s *lifecycle.State) error {
 	a := &s.Assignment.App
 	warned := false
-	var last int64 // bytes
-	changedAt := time.Now()
+	last := int64(-1) // bytes
 	for d := firstDiskScanDelay; backoff.Sleep(ctx, health.Jitter(d)) && in.awaitAwake(ctx); {
 		used, took, err := in.scanDisk(ctx, s.GUID)
 		switch {
@@ -51,11 +50,8 @@ func (in *instance) enforceDiskQuota(ctx context.Context, s *lifecycle.State) er
 			}
 		} // other errors: the container is ending, or the next scan will succeed
 
-		if used != last {
-			last = used
-			changedAt = time.Now()
-		}
-		d = nextDiskScan(took, time.Since(changedAt), a.DiskMB > 0)
+		d = nextDiskScan(took, a.DiskMB > 0, err == nil && used == last)
+		last = used
 	}
 
 	return ctx.Err()
@@ -78,11 +74,15 @@ func (in *instance) scanDisk(ctx context.Context, guid string) (used int64, took
 	return used, time.Since(start), err
 }
 
-// nextDiskScan returns how long to wait after a scan that took the given time, if the result has been the same for so long.
-func nextDiskScan(took, unchanged time.Duration, limited bool) time.Duration {
+// nextDiskScan returns how long to wait after a scan that took the given time. unchanged says that it had the last scan's result.
+func nextDiskScan(took time.Duration, limited, unchanged bool) time.Duration {
+	if unchanged && !limited {
+		return maxUnlimitedScanInterval
+	}
+
 	least, most := minDiskScanInterval, maxDiskScanInterval
 	if !limited {
-		least = max(unlimitedDiskScanInterval, 2*unchanged)
+		least = unlimitedDiskScanInterval
 		most = maxUnlimitedScanInterval
 	}
 	return min(max(took*diskScanPauseFactor, least), most)

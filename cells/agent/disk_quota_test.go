@@ -32,7 +32,7 @@ func TestNextDiskScan(t *testing.T) {
 		{0, true, 2 * time.Second}, {5 * time.Millisecond, true, 5 * time.Second}, {time.Second, true, time.Minute},
 		{0, false, 30 * time.Second}, {100 * time.Millisecond, false, 100 * time.Second}, {time.Second, false, 5 * time.Minute},
 	} {
-		if got := nextDiskScan(c.took, 0, c.limited); got != c.want {
+		if got := nextDiskScan(c.took, c.limited, false); got != c.want {
 			t.Errorf("nextDiskScan(%v, %v) = %v, want %v", c.took, c.limited, got, c.want)
 		}
 	}
@@ -40,16 +40,9 @@ func TestNextDiskScan(t *testing.T) {
 
 // A figure that is only displayed is measured less often while it stays the same. A limit is always enforced as quickly.
 func TestUnchangedDisksAreScannedLessOften(t *testing.T) {
-	for _, c := range []struct {
-		unchanged time.Duration
-		limited   bool
-		want      time.Duration
-	}{
-		{time.Second, false, 30 * time.Second}, {time.Minute, false, 2 * time.Minute}, {time.Hour, false, 5 * time.Minute},
-		{time.Hour, true, 2 * time.Second},
-	} {
-		if got := nextDiskScan(0, c.unchanged, c.limited); got != c.want {
-			t.Errorf("%+v: got %v", c, got)
+	for limited, want := range map[bool]time.Duration{false: 5 * time.Minute, true: 2 * time.Second} {
+		if got := nextDiskScan(0, limited, true); got != want {
+			t.Errorf("limited %v: got %v, want %v", limited, got, want)
 		}
 	}
 }

@@ -19,7 +19,7 @@ const (
 	trimThreshold = 8 << 20  // bytes of free heap
 	idleBytes     = 4 << 20  // allocated in a trimInterval, up to which the process counts as idle
 	maxTrimPause  = 12       // rounds between two trims of the executable while the process stays idle
-	idlePercent   = 40       // see gcPercent
+	idlePercent   = 60       // see gcPercent
 	maxGarbage    = 24 << 20 // bytes, see gcPercent
 
 	// Limits for a small heap under load; see gcPercent.

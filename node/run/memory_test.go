@@ -41,7 +41,7 @@ func TestGCPercent(t *testing.T) {
 		liveMB, recentMB uint64
 		want             int
 	}{
-		{0, 0, 40}, {10, 1, 40}, {10, 40, 100}, {100, 1, 24}, {100, 40, 40}, {200, 5000, 50}, {1000, 1, 15},
+		{0, 0, 60}, {10, 1, 60}, {10, 40, 100}, {100, 1, 24}, {100, 40, 40}, {200, 5000, 50}, {1000, 1, 15},
 		{10, 100, 200}, {10, 500, 400}, {32, 5000, 200}, // small and under load
 	} {
 		if got := gcPercent(tt.liveMB<<20, tt.recentMB<<20); got != tt.want {

@@ -18,7 +18,7 @@ import (
 )
 
 // nodeInterval is the time between two looks at the ports of the process and the addresses of its machine.
-const nodeInterval = 3 * time.Second
+const nodeInterval = 5 * time.Second
 
 // Watch calls set at once, and whenever the ports of this process or the addresses of the machine change, until ctx is
 // done. The ports come from the kernel, so no listener can be forgotten: all count, except the router's ports (if in is
