@@ -15,7 +15,7 @@ import (
 	"lattice/test/lab"
 )
 
-// A kind is a way to violate one of the six invariants.
+// A kind is a way to violate one of the seven invariants.
 type kind string
 
 const (
@@ -43,6 +43,9 @@ const (
 	// 6. A fork has its parent's records, and never changes them.
 	forkFailed    kind = "fork failed"
 	changedByFork kind = "parent changed through a fork"
+
+	// 7. Log lines arrive once and in order.
+	wrongLines kind = "log lines lost, doubled or reordered"
 )
 
 // A violation is the error of a step that has broken an invariant.

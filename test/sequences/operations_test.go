@@ -81,6 +81,7 @@ func operations() []operation {
 		{name: "template", do: (*run).deployTemplate},
 		{name: "disk", variants: []string{"kill", "fill"}, possible: (*run).canHarmDisk, do: (*run).harmDisk},
 		{name: "errors", do: (*run).failRequests},
+		{name: "logs", variants: []string{"search", "restart", "kill"}, do: (*run).readLogs},
 		{name: "leak", do: (*run).leak},
 		{name: "crash", do: (*run).crash},
 		{name: "drain", possible: (*run).canDrain, do: (*run).drain},

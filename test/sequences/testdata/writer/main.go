@@ -106,6 +106,7 @@ func main() {
 
 	http.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, r.Writer) })
 	http.HandleFunc("/error", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) })
+	http.HandleFunc("/print", func(_ http.ResponseWriter, req *http.Request) { fmt.Print(req.FormValue("text")) })
 	go func() { log.Fatal(http.ListenAndServe(":8080", nil)) }()
 
 	for !r.Stopping {
