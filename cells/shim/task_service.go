@@ -36,7 +36,9 @@ type taskService struct {
 func newTaskService(ctx context.Context, stopper shutdown.Service) (s *taskService, err error) {
 	warmUp()
 	s = &taskService{stopper: stopper, loggers: map[string]*logger{}}
-	s.TTRPCTaskService, err = task.NewTaskService(ctx, noEvents{}, stopper)
+
+	// containerd's watcher of cgroup v1 doesn't know the error that ctx has after a shutdown. It would log it until the process ends.
+	s.TTRPCTaskService, err = task.NewTaskService(context.WithoutCancel(ctx), noEvents{}, stopper)
 	runc.Monitor = monitor{runc.Monitor, s.logger} // NewTaskService has set it
 	s.delayExitSignals()
 	return s, err
