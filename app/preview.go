@@ -51,7 +51,7 @@ type PreviewRequest struct {
 // IsBranchName reports whether Lattice accepts the name of a branch.
 func IsBranchName(name string) bool {
 	isPrintable := strings.ToValidUTF8(name, "") == name && !strings.ContainsFunc(name, isControl)
-	return name != "" && len(name) <= 250 && isPrintable && !badBranch.MatchString(name)
+	return name != "" && len(name) <= 250 && isPrintable && !badBranch().MatchString(name)
 }
 
 // Matches reports whether a branch matches one of the patterns. As in Git, a wildcard also matches slashes.

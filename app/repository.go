@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/url"
 	"path"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -87,9 +86,9 @@ type GitAddress struct {
 }
 
 var (
-	scpAddress = regexp.MustCompile(`^(?:([^@/:]+)@)?([^@/:\[\]]+|\[[^@/\]]+\]):(.+)$`)
-	gitPath    = regexp.MustCompile(`^[\pL\pN_/~.][\pL\pN_/~.+@%=, -]*$`) // nothing that a shell would act on between single quotes
-	badBranch  = regexp.MustCompile(`^[-/]|[\x00-\x20\x7f~^:?*\[\\]|\.\.`)
+	scpAddress = lazyRegexp(`^(?:([^@/:]+)@)?([^@/:\[\]]+|\[[^@/\]]+\]):(.+)$`)
+	gitPath    = lazyRegexp(`^[\pL\pN_/~.][\pL\pN_/~.+@%=, -]*$`) // nothing that a shell would act on between single quotes
+	badBranch  = lazyRegexp(`^[-/]|[\x00-\x20\x7f~^:?*\[\\]|\.\.`)
 )
 
 // ParseGitAddress parses the URL of a repository. Errors are ErrInvalid, and don't quote the URL, which may contain a
@@ -98,7 +97,7 @@ func ParseGitAddress(text string) (GitAddress, error) {
 	bad := Invalid("the URL of a repository must be https://HOST/PATH, ssh://USER@HOST/PATH or USER@HOST:PATH: " +
 		"only HTTPS and SSH are supported")
 	var a GitAddress
-	if m := scpAddress.FindStringSubmatch(text); m != nil && !strings.Contains(text, "://") {
+	if m := scpAddress().FindStringSubmatch(text); m != nil && !strings.Contains(text, "://") {
 		a = GitAddress{SSH: true, User: m[1], HostPort: net.JoinHostPort(strings.Trim(m[2], "[]"), "22"), Path: m[3]}
 	} else {
 		u, err := url.Parse(text)
@@ -124,7 +123,7 @@ func ParseGitAddress(text string) (GitAddress, error) {
 			}
 		}
 	}
-	if len(text) > 1000 || !gitPath.MatchString(a.Path) || strings.HasPrefix(a.HostPort, "-") || strings.ContainsFunc(text, isControl) {
+	if len(text) > 1000 || !gitPath().MatchString(a.Path) || strings.HasPrefix(a.HostPort, "-") || strings.ContainsFunc(text, isControl) {
 		return a, bad
 	}
 	if a.SSH {
@@ -178,7 +177,7 @@ func (r Repository) Validate() error {
 		return err
 	case !IsProjectName(r.Project):
 		return Invalid("%.100q is not the name of a project: use lowercase letters, digits and hyphens", r.Project)
-	case len(r.Branch) > 250 || badBranch.MatchString(r.Branch):
+	case len(r.Branch) > 250 || badBranch().MatchString(r.Branch):
 		return Invalid("%.100q is not the name of a branch", r.Branch)
 	case len(r.Path) > 1000 || strings.HasPrefix(r.Path+"/", "../") || strings.ContainsFunc(r.Path, isControl):
 		return Invalid("the path %.100q is not inside the repository: name one of its directories or files", r.Path)

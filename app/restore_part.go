@@ -3,7 +3,6 @@ package app
 import (
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -60,14 +59,14 @@ func ChooseRestorePart(
 }
 
 // databaseVolume matches the names that a managed database gives its own volumes. A user may have mounted others.
-var databaseVolume = regexp.MustCompile(`^data(-\d+)?$`)
+var databaseVolume = lazyRegexp(`^data(-\d+)?$`)
 
 // itemFor returns the one of Items that has the data of v, or "".
 func (s ReleaseSnapshot) itemFor(v VolumeStatus) string {
 	if slices.Contains(s.Volumes, v.ID) {
 		return v.ID
 	}
-	if _, isDatabase := s.Databases[v.App]; isDatabase && databaseVolume.MatchString(v.Name) {
+	if _, isDatabase := s.Databases[v.App]; isDatabase && databaseVolume().MatchString(v.Name) {
 		return v.App
 	}
 	return ""
@@ -111,6 +110,6 @@ func (p RestorePart) FromSnapshots() []string {
 	databases := DatabasesIn(p.Snapshots)
 	return slices.DeleteFunc(slices.Clone(p.GoesBack), func(volume string) bool {
 		key, _ := ParseVolumeKey(volume) // it was written from one
-		return !databases[key.App].IsZero() && databaseVolume.MatchString(key.Name)
+		return !databases[key.App].IsZero() && databaseVolume().MatchString(key.Name)
 	})
 }
