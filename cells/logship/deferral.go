@@ -11,11 +11,13 @@ import (
 	"lattice/internal/notify"
 )
 
-// maxCatchUpTime limits how long a reader waits for deferred lines.
-const maxCatchUpTime = 2 * time.Second
+const (
+	maxDeferralTime = 5 * time.Minute // between two deliveries, each of which dirties a page of every log that has grown
+	maxCatchUpTime  = 2 * time.Second // that a reader waits for deferred lines
+)
 
-// A Deferral lets a Shipper leave lines on disk while nobody reads them, and deliver them once a minute. For a trickle of lines,
-// that saves most of the CPU time and half of the writes. It's only safe if the sink keeps its lines on the same machine:
+// A Deferral lets a Shipper leave lines on disk while nobody reads them, and deliver them every five minutes. For a trickle of
+// lines, that saves most of the CPU time and half of the writes. It's only safe if the sink keeps its lines on the same machine:
 // otherwise the deferred lines would be lost with the cell.
 //
 // A Deferral is safe for concurrent use. The nil Deferral never defers.
@@ -89,18 +91,29 @@ func (d *Deferral) end() {
 	}
 }
 
-// deferLines returns when the deferred lines are due: at the next scan, for a reader, because they're becoming many, or because
-// the disk is filling up.
+// deferLines returns when the deferred lines are due: after maxDeferralTime, for a reader, because they're becoming many, or
+// because the disk is filling up.
 func (s *shipperState) deferLines(ctx context.Context) {
 	deferred := map[string]time.Time{} // by GUID: when a segment was last added to the log, or deleted
+	deadline := time.NewTimer(backoff.Aligned(maxDeferralTime))
+	defer deadline.Stop()
+
+	firstChange := s.watcher.wake
+	var poll <-chan time.Time // nil: nothing has changed yet
 	for due := false; !due; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-s.Deferral.wanted:
 			due = true
-		case now := <-time.After(backoff.UntilTick(pollInterval)):
-			due = !now.Before(s.nextScan) || !s.setChangesAside(deferred) || s.hasNewSegments(deferred) || !s.hasRoom()
+		case <-deadline.C:
+			due = true
+		case <-firstChange:
+			firstChange = nil
+			poll = time.After(backoff.UntilTick(pollInterval))
+		case <-poll:
+			due = !s.setChangesAside(deferred) || s.hasNewSegments(deferred) || !s.hasRoom()
+			poll = time.After(backoff.UntilTick(pollInterval))
 		}
 	}
 
@@ -154,7 +167,7 @@ func (s *shipperState) unwatch(guid string) (changedAt time.Time, ok bool) {
 	return info.ModTime(), s.watcher.remove(guid) == nil
 }
 
-// hasNewSegments reports whether a deferred log has begun another segment. One that grows this fast could drop lines before the next scan.
+// hasNewSegments reports whether a deferred log has begun another segment. One that grows this fast could drop lines while it waits.
 func (s *shipperState) hasNewSegments(deferred map[string]time.Time) bool {
 	for guid, changedAt := range deferred {
 		if info, err := os.Stat(s.logs[guid].reader.dir); err != nil || !info.ModTime().Equal(changedAt) {

@@ -95,7 +95,9 @@ func TestNothingIsDeferredOnADiskThatIsNearlyFull(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		newShipperState(s, w).awaitWork(t.Context(), time.NewTimer(0))
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		newShipperState(s, w).awaitWork(ended, time.NewTimer(0))
 		if got := s.Deferral.isPending(); got != want {
 			t.Errorf("with %d MiB free, deferring is %v", freeMB, got)
 		}

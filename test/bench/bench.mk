@@ -31,7 +31,7 @@ bench-network: build ## throughput and latency between apps, beside the bare net
 bench-compose: docker build ## up, restart, run and down of five services, beside Docker Compose
 	@test/bench/compose.sh bin/lattice $(DOCKER) $(ROUNDS)
 
-# One round takes 15 minutes.
+# One round takes 18 minutes.
 .PHONY: bench-idle
 bench-idle: docker build bin/bench-growth ## what a quiet cluster costs in CPU time, memory and writes, beside Docker; ROUNDS=3 gives medians
 	@test/bench/idle.sh bin/lattice $(DOCKER) bin/bench-growth $(ROUNDS)

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Measures what the platform's own processes cost while 30 Compose services do little, beside Docker in the same two minutes.
+# Measures what the platform's own processes cost while 30 Compose services do little, beside Docker in the same minutes.
 #
 #   idle.sh LATTICE DOCKER_INSTALLATION BENCH_GROWTH [ROUNDS]
 #
@@ -13,7 +13,9 @@ site=$(realpath "$(dirname "$0")/../conformance/site")
 rounds=${4:-1}
 services=30
 settle_seconds=75
-measure_seconds=120
+
+# Lattice stores lines that nobody reads every five minutes. A shorter measurement could miss those writes.
+declare -A measure_seconds=([silent]=120 [logging]=300 [checked]=120)
 
 declare -A workloads=(
 	[silent]='command: "httpd -f"'
@@ -24,7 +26,7 @@ declare -A workloads=(
 dir=$(mktemp -d -t lattice-idle-XXXXXX)
 chmod 755 "$dir"
 remove_sites() { "$site" remove "$dir/docker" && "$site" remove "$dir/lattice"; }
-trap 'remove_sites && rm -rf "$dir"' EXIT
+trap 'trap "" INT TERM && remove_sites && rm -rf "$dir"' EXIT
 trap 'exit 1' INT TERM
 "$site" docker "$dir/docker" "$2"
 "$site" lattice "$dir/lattice" "$1" 1
@@ -72,7 +74,7 @@ measure() {
 	local -a docker_before lattice_before docker lattice
 	read -ra docker_before < <(usage docker)
 	read -ra lattice_before < <(usage lattice)
-	sleep $measure_seconds
+	sleep "${measure_seconds[$1]}"
 	read -ra docker < <(usage docker)
 	read -ra lattice < <(usage lattice)
 	require_all_running

@@ -24,7 +24,7 @@ type parrot struct {
 	says chan string
 }
 
-// newParrot returns once the app runs, and the delivery of its lines is deferred for most of a minute.
+// newParrot returns once the app runs, and the delivery of its lines is deferred for the next minutes.
 func newParrot(t *testing.T) *parrot {
 	p := &parrot{Cluster: clustertest.NewWithCell(t), t: t, says: make(chan string)}
 	p.Program("parrot", func(process *clustertest.Process) int {
@@ -43,10 +43,20 @@ func newParrot(t *testing.T) *parrot {
 
 	p.create()
 	p.say("awake")
-	p.Wait("a line is stored without a reader", func() bool { return p.isStored("awake") })
-	p.say("after a scan")
-	p.Wait("the next scan stores another line", func() bool { return p.isStored("after a scan") })
+	p.awaitDelivery("awake")
+	p.say("after a delivery")
+	p.awaitDelivery("after a delivery")
 	return p
+}
+
+// awaitDelivery waits until a line is stored although nobody reads.
+func (p *parrot) awaitDelivery(text string) {
+	p.t.Helper()
+	for deadline := time.Now().Add(5*time.Minute + time.Second); !p.isStored(text); time.Sleep(time.Second) {
+		if time.Now().After(deadline) {
+			p.t.Fatalf("%q wasn't delivered within five minutes", text)
+		}
+	}
 }
 
 func (p *parrot) create() {
@@ -89,7 +99,7 @@ func TestASearchFindsDeferredLines(t *testing.T) {
 
 func testASearchFindsDeferredLines(t *testing.T) {
 	p := newParrot(t)
-	want := []string{"awake", "after a scan"}
+	want := []string{"awake", "after a delivery"}
 	for i := range 3 {
 		text := fmt.Sprint("unread ", i)
 		want = append(want, text)
@@ -143,7 +153,7 @@ func testLinesArentDeferredForAFollower(t *testing.T) {
 	}
 }
 
-// The cell would drop lines if it let them pile up for a minute.
+// The cell would drop lines if it let them pile up for minutes.
 func TestManyLinesArentDeferred(t *testing.T) { clustertest.Virtual(t, testManyLinesArentDeferred) }
 
 func testManyLinesArentDeferred(t *testing.T) {
