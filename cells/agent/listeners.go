@@ -44,7 +44,7 @@ func (in *instance) watchListeners(ctx context.Context, s *lifecycle.State, isNe
 	}
 
 	wereClosed := 0
-	for ; backoff.Sleep(ctx, delay) && in.awaitAwake(ctx); delay = min(2*delay, listenersInterval) {
+	for ; backoff.Sleep(ctx, backoff.Aligned(delay)) && in.awaitAwake(ctx); delay = min(2*delay, listenersInterval) {
 		closed := len(in.scanListeners(ctx, s, 0))
 		if closed > wereClosed { // look again soon, so that a server that only reloads raises no alert
 			delay = listenersDelay

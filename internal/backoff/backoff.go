@@ -41,6 +41,15 @@ func UntilTick(interval time.Duration) time.Duration {
 	return interval - time.Duration(time.Now().UnixNano())%interval
 }
 
+// Aligned returns d, changed by at most half a second so that a wait ends together with the loops that use UntilTick.
+// It suits waits that shouldn't all end at the same tick. A wait of less than two seconds is left as it is.
+func Aligned(d time.Duration) time.Duration {
+	if d < 2*time.Second {
+		return d
+	}
+	return time.Until(time.Now().Add(d).Round(time.Second))
+}
+
 // Tick sleeps for UntilTick. It returns false if ctx is done first.
 func Tick(ctx context.Context, interval time.Duration) bool { return Sleep(ctx, UntilTick(interval)) }
 

@@ -36,7 +36,7 @@ func TrimMemory(ctx context.Context) error {
 	heap := []metrics.Sample{{Name: "/memory/classes/heap/free:bytes"}, {Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
 	var allocated uint64
 	var calm, nextTrim int // rounds since the last burst
-	for started := false; backoff.Sleep(ctx, trimInterval); started = true {
+	for started := false; backoff.Tick(ctx, trimInterval); started = true {
 		metrics.Read(heap)
 		free, live := heap[0].Value.Uint64(), heap[1].Value.Uint64()
 		recent := heap[2].Value.Uint64() - allocated

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"lattice/internal/backoff"
 )
 
 const (
@@ -63,7 +65,7 @@ func subscribe() (*os.File, error) {
 // doesn't matter, and neither do errors, which mean that there were too many messages, or that the socket is closed.
 func await(news *os.File) {
 	var message [1]byte
-	_ = news.SetReadDeadline(time.Now().Add(checkInterval))
+	_ = news.SetReadDeadline(time.Now().Add(backoff.Aligned(checkInterval)))
 	_, err := news.Read(message[:])
 	_ = news.SetReadDeadline(time.Now().Add(settleTime))
 	for err == nil {

@@ -367,12 +367,19 @@ func (p *PrivateNetwork) configureNetd(ctx context.Context, c control.Config) (c
 // DNS queries, until ctx is done.
 func (p *PrivateNetwork) followTunnels(ctx context.Context) error {
 	var drops dropReporter
+	var answered time.Time
 	for more := true; more; more = backoff.Tick(ctx, control.StatusInterval) {
+		if !p.routes.hasOtherCells() && time.Since(answered) < droppedInterval { // lattice-netd can stay asleep
+			p.routes.setTunnels(nil)
+			continue
+		}
+
 		status, err := p.netd.Status(ctx)
 		if err != nil {
 			continue // it is starting again
 		}
 
+		answered = time.Now()
 		p.routes.setTunnels(status.Tunnel.Connected(time.Now()))
 		for ip, n := range drops.next(status.Dropped, time.Now()) {
 			if in, ok := p.routes.localByAddress()[ip.String()]; ok {

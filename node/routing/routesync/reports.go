@@ -8,6 +8,7 @@ import (
 
 	"lattice/app"
 	"lattice/app/wire"
+	"lattice/internal/backoff"
 	"lattice/router"
 )
 
@@ -15,7 +16,7 @@ import (
 // table immediately after a change, the open requests of draining instances at
 // short intervals, and all counts regularly.
 func (rs *Sync) sendReports(ctx context.Context) error {
-	tick := time.NewTicker(countsInterval)
+	tick := time.NewTimer(backoff.Aligned(countsInterval))
 	defer tick.Stop()
 
 	var leaving <-chan time.Time
@@ -27,6 +28,7 @@ func (rs *Sync) sendReports(ctx context.Context) error {
 		case <-rs.reportDue:
 		case <-leaving:
 		case <-tick.C:
+			tick.Reset(backoff.Aligned(countsInterval))
 			full = !rs.IsLeader()
 		}
 

@@ -428,6 +428,13 @@ func (rs *Sync) confirm(version uint64) {
 	}
 }
 
+// hasOtherCells reports whether the private network has a cell besides this machine.
+func (rs *Sync) hasOtherCells() bool {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	return slices.ContainsFunc(rs.peers, func(c app.NetworkPeer) bool { return c.Cell != rs.id })
+}
+
 // setTunnels sets which other cells are connected, and updates the routes to
 // their instances if that has changed.
 func (rs *Sync) setTunnels(connected []string) {
