@@ -1,12 +1,11 @@
 package containerd
 
 // The plugins of containerd that a cell needs. Each registers itself when imported. Others (CRI, NRI, metrics, gRPC,
-// transfer, sandboxes…) are left out, and so cost no memory.
+// transfer, sandboxes…) are left out, and so cost no memory. gc_scheduler.go has our own scheduler of garbage collections.
 import (
 	_ "github.com/containerd/containerd/v2/core/runtime/v2"                  // shims and tasks
 	_ "github.com/containerd/containerd/v2/plugins/diff/walking/plugin"      // unpacks layers
 	_ "github.com/containerd/containerd/v2/plugins/events"                   // within the process
-	_ "github.com/containerd/containerd/v2/plugins/gc"                       // deletes unreferenced content
 	_ "github.com/containerd/containerd/v2/plugins/leases"                   // protect new content from gc
 	_ "github.com/containerd/containerd/v2/plugins/metadata"                 // the database
 	_ "github.com/containerd/containerd/v2/plugins/services/containers"      // the client's side of each service

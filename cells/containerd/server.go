@@ -10,7 +10,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"sync"
 
@@ -164,15 +163,6 @@ func parents(dir string) []string {
 	return append(parents(filepath.Dir(dir)), dir)
 }
 
-// withoutPauseThreshold returns a copy of the garbage collector's configuration, whose type isn't exported. With it, the
-// collector looks for work once a second, instead of four times.
-func withoutPauseThreshold(defaults any) any {
-	config := reflect.New(reflect.TypeOf(defaults).Elem())
-	config.Elem().Set(reflect.ValueOf(defaults).Elem())
-	config.Elem().FieldByName("PauseThreshold").SetZero()
-	return config.Interface()
-}
-
 func (s *server) init(ctx context.Context, reg plugin.Registration, root, state string, shims *v2.ShimConfig) error {
 	uri := reg.URI()
 	ic := plugin.NewContext(ctx, s.plugins, map[string]string{
@@ -186,9 +176,6 @@ func (s *server) init(ctx context.Context, reg plugin.Registration, root, state 
 	ic.Config = reg.Config
 	if reg.Type == plugins.ShimPlugin {
 		ic.Config = shims
-	}
-	if reg.Type == plugins.GCPlugin {
-		ic.Config = withoutPauseThreshold(reg.Config)
 	}
 	if reg.Type == plugins.RuntimePluginV2 {
 		reg.InitFn = withFullSpecs(reg.InitFn)

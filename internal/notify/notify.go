@@ -17,6 +17,14 @@ func (s Signal) Notify() {
 	}
 }
 
+// Clear withdraws the calls of Notify that haven't been received yet.
+func (s Signal) Clear() {
+	select {
+	case <-s:
+	default:
+	}
+}
+
 // A Broadcast wakes all goroutines that wait for a change. The zero value is ready to use.
 type Broadcast struct {
 	mu sync.Mutex
