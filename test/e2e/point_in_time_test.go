@@ -206,7 +206,7 @@ func TestPointInTimeFaults(t *testing.T) {
 
 	// Settings aren't in the WAL, and commits need not be flushed.
 	u.send("db", `ALTER SYSTEM SET max_prepared_transactions = 5; ALTER SYSTEM SET wal_writer_delay = '10s';
-		ALTER SYSTEM SET synchronous_commit = off;`)
+		ALTER SYSTEM SET synchronous_commit = off; ALTER SYSTEM SET log_min_messages = fatal;`)
 	u.sh("ltc restart db")
 	const onlyInWAL = "SELECT pg_logical_emit_message(false, 'test', 'only-in-the-wal');"
 	u.send("db", onlyInWAL)
@@ -235,6 +235,13 @@ func TestPointInTimeFaults(t *testing.T) {
 		u.expectIn("db", "two")
 	}
 	u.expectAt(one, "one")
+
+	// So would a server that restarted by itself. On a busy machine, the kill may come too late, and the restore is exact then.
+	if out := u.sh("%s", u.killingLastCheckpoint("ltc service restore db --as rescue --at "+one)); !strings.Contains(out, "wasn't created") {
+		u.expectIn("rescue", "one")
+		u.sh("ltc service remove rescue --delete-data --yes")
+	}
+	u.expectNoLeftovers()
 
 	// A segment is damaged, and then missing.
 	u.send("db", switchWAL)
@@ -280,6 +287,14 @@ func TestPointInTimeFaults(t *testing.T) {
 	u.awaitWindow()
 	u.expectAt(u.mark(), "two three four")
 
+	// A fork gets the slot with the data, and nobody would advance it there.
+	u.sh("ltc fork postgres plain")
+	eventually(t, 3*time.Minute, "the fork loses its slot", func() string {
+		slots := u.send("db.plain", "SELECT slot_name FROM pg_replication_slots;")
+		return either(slots == "", slots)
+	})
+	u.sh("ltc fork remove plain --yes")
+
 	// A database sleeps in spite of the rounds.
 	u.sh("ltc update db --sleep-after 70s")
 	eventually(t, 3*time.Minute, "the database sleeps", func() string {
@@ -310,6 +325,21 @@ func (u rewinder) directly(statements string) string {
 			echo %q | nsenter -a -t $pid $(dirname %s)/psql -U app -qo /dev/null
 		fi
 	done`, filepath.Base(filepath.Dir(u.data())), statements, u.engine.server)
+}
+
+// killingLastCheckpoint returns a script that runs a restore, and kills the checkpointer of its server once that has reached the target.
+func (u rewinder) killingLastCheckpoint(restore string) string {
+	return fmt.Sprintf(`%s 2>&1 &
+	while kill -0 $! 2>/dev/null; do
+		for pid in $(pgrep -f '^postgres: checkpointer'); do
+			signal=/proc/$pid/cwd/recovery.signal
+			[ -e $signal ] && grep -qs %q /proc/$pid/mountinfo && kill -STOP $pid || continue
+			for i in $(seq 600); do [ ! -e $signal ] || sleep 0.1; done
+			sleep 1
+			kill -KILL $pid
+		done
+		sleep 0.02
+	done`, restore, filepath.Base(filepath.Dir(u.data())))
 }
 
 // TestPointInTimeAfterAFire restores a second that is later than the last backup, on another machine.

@@ -275,7 +275,8 @@ fetch_segment() {
 }
 
 # replay runs a server that has no clients, workers or peers, until it has reached the target. It fails by itself if WAL is missing.
-# Its settings are arguments, so that the data doesn't keep them.
+# Its settings are arguments, so that the data doesn't keep them. It must not restart by itself when one of its processes is killed:
+# during its last checkpoint, it has already forgotten the target.
 replay() {
 	touch pgdata/recovery.signal
 	echo 'local all all trust' >hba
@@ -284,18 +285,23 @@ replay() {
 		--recovery_target_lsn="$target" --recovery_target_inclusive=on --recovery_target_action=promote --recovery_target_timeline=current \
 		--hot_standby=off --listen_addresses= --unix_socket_directories="$work" --port=5432 --ssl=off --fsync=off --autovacuum=off \
 		--max_worker_processes=0 --max_logical_replication_workers=0 --archive_mode=off --synchronous_standby_names= \
-		--hba_file="$work/hba" --max_prepared_transactions=1000 --wal_recycle=off --wal_keep_size=0 \
-		--logging_collector=off --log_destination=stderr --lc_messages=C >log 2>&1 &
+		--hba_file="$work/hba" --max_prepared_transactions=1000 --wal_recycle=off --wal_keep_size=0 --restart_after_crash=off \
+		--logging_collector=off --log_destination=stderr --log_min_messages=warning --lc_messages=C >log 2>&1 &
 	server=$!
 	trap 'kill -QUIT $server' TERM
 	until pg_isready -q -h "$work" -p 5432; do
-		kill -0 $server 2>/dev/null || die "The WAL can't be replayed: $(grep -aE 'FATAL|PANIC' log | grep -av 'database system is' | head -n 3)"
+		kill -0 $server 2>/dev/null || die "The WAL can't be replayed: $(why_it_ended)"
 		sleep 0.1
 	done
 	sql -h "$work" -p 5432 -c 'SELECT pg_switch_wal()' >/dev/null # so that the last checkpoint deletes all WAL of the original
 	kill -INT $server
 	wait $server || die "The server didn't shut down cleanly: $(tail -n 3 log)"
 	grep -aq 'recovery stopping after WAL location' log || die "The server has stopped replaying before the target."
+}
+
+why_it_ended() {
+	grep -aE 'FATAL|PANIC|terminated by signal' log | grep -av 'database system is' | head -n 3 | grep . ||
+		echo "the server was killed. It may need more memory."
 }
 
 finish_recovery() {
