@@ -55,6 +55,26 @@ func isSkipped(d app.Data, skip []string) bool {
 	return slices.ContainsFunc(skip, func(name string) bool { return slices.Contains(names, name) })
 }
 
+// UnusedCopies returns the volumes that forks skip without being told: those of databases that were restored beside their originals, unless
+// an app is bound to them or they have a scrub command. They have the data that the original's command is meant to hide.
+func UnusedCopies(apps []app.App, scrub []app.AppCommand, isCopy func(name string) bool) (skip []string) {
+	for _, a := range apps {
+		short, _ := app.SplitName(a.Name)
+		isBound := slices.ContainsFunc(apps, func(client app.App) bool { return slices.Contains(client.BoundServices(), a.Name) })
+		isScrubbed := slices.ContainsFunc(scrub, func(c app.AppCommand) bool { return c.App == short })
+		if !a.IsDatabase() || !isCopy(a.Name) || isBound || isScrubbed {
+			continue
+		}
+
+		for _, d := range a.Data(0) {
+			if d.Kind == app.DataVolume && !d.Volume.IsShared() {
+				skip = append(skip, d.Volume.String())
+			}
+		}
+	}
+	return skip
+}
+
 // CheckSkipNames returns an ErrInvalid if an element of skip matches nothing, as after a rename. A fork would get that data in silence.
 func CheckSkipNames(parent string, apps []app.App, skip []string) error {
 	var mounted []app.Data

@@ -198,6 +198,7 @@ func (m *Manager) recordFor(name, displayName string, t *database.Template) (rec
 	}
 	if current := rec.Versions[0].Volume; volumes[current].ID == "" { // any version will do
 		rec = rec.withCurrent(version{DatabaseVersion: app.DatabaseVersion{Volume: current, Image: t.Image}})
+		rec.IsCopy = false
 	}
 	rec.Variables, err = t.Generate(rec.Variables)
 	return rec, err
@@ -264,6 +265,7 @@ func (m *Manager) createApp(
 		rec.Change = nil
 	}
 	if r.restored != nil {
+		rec.IsCopy = true
 		rec.Change = newRewind("", a)
 		rec.Change.StoreID = m.cfg.StoreID
 		a = recovering(t, a, rec.Versions[0], rec.Change)

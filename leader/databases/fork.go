@@ -29,6 +29,12 @@ func (m *Manager) Purge(project string) error {
 	return m.records.Delete(names...)
 }
 
+// IsCopy reports whether a database was created by restoring another one.
+func (m *Manager) IsCopy(name string) bool {
+	rec, _ := m.records.Get(name)
+	return rec.IsCopy
+}
+
 // Fork gives the new fork p the records of the databases among its apps, which don't exist yet. In an empty fork, the databases get new
 // passwords, which the result has. It modifies apps.
 func (m *Manager) Fork(ctx context.Context, p app.Project, apps []app.App) ([]app.App, error) {

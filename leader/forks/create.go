@@ -145,8 +145,9 @@ func (m *Manager) prepare(ctx context.Context, p app.Project) (o order, err erro
 		}
 	}
 
-	p.Fork.Data = fork.PlanData(p, o.apps, o.parent.Forks.Skip)
-	skip := o.parent.Forks.Skip
+	skip := slices.Concat(o.parent.Forks.Skip, fork.UnusedCopies(o.apps, o.parent.Forks.Scrub, m.cfg.Databases.IsCopy))
+	o.parent.Forks.Skip = skip
+	p.Fork.Data = fork.PlanData(p, o.apps, skip)
 	if err := fork.CheckSkipNames(o.parent.Name, o.apps, skip); err != nil {
 		return o, err
 	}

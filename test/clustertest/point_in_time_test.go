@@ -321,6 +321,36 @@ func TestArchiveMovesWithItsVolume(t *testing.T) {
 	})
 }
 
+// TestForksLeaveARescueCopyEmpty checks that the copy neither gets around the original's scrub, nor limits the moment of a fork.
+func TestForksLeaveARescueCopyEmpty(t *testing.T) {
+	clustertest.Virtual(t, func(t *testing.T) {
+		ctx := t.Context()
+		c, _ := newDatabaseCluster(t)
+		good := c.writeAndMark("good rows")
+		must(c.RestoreDatabase(ctx, "db.shop", api.DatabaseRestore{At: good, As: "rescue"}, ignoreStep))(t)
+
+		expectFork := func(name string, source app.ForkSource, want ...string) {
+			t.Helper()
+			must(c.CreateFork(ctx, "shop", app.ForkRequest{Name: name, Source: source}))(t)
+			f := must(c.AwaitFork(ctx, name, ignoreStep))(t)
+
+			var copied []string
+			for _, d := range f.Data {
+				copied = append(copied, d.App)
+			}
+			isMentioned := slices.Contains(f.LeftOut, "the data in rescue.shop/data/0")
+			if f.Error != "" || !slices.Equal(copied, want) || isMentioned == slices.Contains(want, "rescue.shop") {
+				t.Errorf("%s has the data of %v, want %v; it lacks %q, and has the error %q", name, copied, want, f.LeftOut, f.Error)
+			}
+		}
+		expectFork("current", app.ForkSource{}, "db.shop")
+		expectFork("earlier", app.ForkSource{At: good}, "db.shop")
+
+		c.Create("web.shop", 1, app.Spec{Services: []app.ServiceBinding{{Service: "rescue"}}})
+		expectFork("bound", app.ForkSource{}, "db.shop", "rescue.shop")
+	})
+}
+
 func TestArchiveThatFailsIsAnAlert(t *testing.T) {
 	clustertest.Virtual(t, func(t *testing.T) {
 		c, _ := newDatabaseCluster(t)
