@@ -87,6 +87,7 @@ func (m *Manager) Restore(
 		if err != nil {
 			return err
 		}
+		m.catchUpBriefly(ctx, name)
 		targets[b.Name] = to.Key(name)
 		if !isCurrent {
 			switches = append(switches, func() error { return m.switchTo(operations.ForUndo(ctx), b, to, check) })
@@ -102,6 +103,16 @@ func (m *Manager) Restore(
 		}
 	}
 	return nil
+}
+
+// catchUpBriefly keeps the last minute of a database restorable, if there is one. It may be getting a backup because its server hangs.
+func (m *Manager) catchUpBriefly(ctx context.Context, name string) {
+	ctx, cancel := context.WithTimeout(ctx, roundInterval)
+	defer cancel()
+
+	if s, err := m.load(name); err == nil {
+		m.catchUp(ctx, s)
+	}
 }
 
 // prepareRestore returns the version that gets the data of a backup, and whether the database runs that one. If not, it's recorded as

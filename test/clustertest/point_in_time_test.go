@@ -321,6 +321,18 @@ func TestArchiveMovesWithItsVolume(t *testing.T) {
 	})
 }
 
+func TestLastMinuteOutlastsTheRestoreOfABackup(t *testing.T) {
+	clustertest.Virtual(t, func(t *testing.T) {
+		c, _ := newDatabaseCluster(t)
+		saved := c.backUp()
+		last := c.writeAndMark("last rows")
+
+		must(c.RestoreVolume(t.Context(), saved.Name, api.VolumeRestoreRequest{}, ignoreProgress))(t)
+		time.Sleep(time.Minute)
+		c.expectRowsAt(last, "last rows")
+	})
+}
+
 // TestForksLeaveARescueCopyEmpty checks that the copy neither gets around the original's scrub, nor limits the moment of a fork.
 func TestForksLeaveARescueCopyEmpty(t *testing.T) {
 	clustertest.Virtual(t, func(t *testing.T) {
