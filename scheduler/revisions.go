@@ -104,6 +104,10 @@ func checkRollbackKeepsData(now, to app.App) error {
 			app.Invalid("nothing was rolled back, because revision %d of the database %s has other volumes", to.Revision, now.Name),
 			app.NewRemedy("undoes an upgrade", "service", "rollback", now.Name))
 	}
+	if to.IsRestoring() {
+		return app.Invalid("nothing was rolled back, because revision %d of the database %s was only for its restore, and runs no server: "+
+			"'ltc service restore %[2]s --at TIME' takes its data back", to.Revision, now.Name)
+	}
 	if to.Revision == lastGoodRevision(now) {
 		return nil
 	}

@@ -363,6 +363,15 @@ func TestForksLeaveARescueCopyEmpty(t *testing.T) {
 	})
 }
 
+func TestRescueCopyKeepsItsServer(t *testing.T) {
+	clustertest.Virtual(t, func(t *testing.T) {
+		c, _ := newDatabaseCluster(t)
+		good := c.writeAndMark("good rows")
+		must(c.RestoreDatabase(t.Context(), "db.shop", api.DatabaseRestore{At: good, As: "rescue"}, ignoreStep))(t)
+		c.refuses("runs no server")(c.Rollback(t.Context(), "rescue.shop", 1))
+	})
+}
+
 func TestArchiveThatFailsIsAnAlert(t *testing.T) {
 	clustertest.Virtual(t, func(t *testing.T) {
 		c, _ := newDatabaseCluster(t)
