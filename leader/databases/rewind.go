@@ -213,6 +213,11 @@ func (m *Manager) RestoreAt(ctx context.Context, name string, r api.DatabaseRest
 		return m.Rewind(ctx, name, r.At, step, nil)
 	}
 
+	copyName := app.JoinName(r.As, app.ProjectOf(name))
+	if (app.Service{Name: copyName}).Validate() != nil {
+		return app.Invalid("invalid name %q for the new database: use a-z, 0-9, - and _", r.As)
+	}
+
 	s, err := m.load(name)
 	if err != nil {
 		return err
@@ -220,7 +225,7 @@ func (m *Manager) RestoreAt(ctx context.Context, name string, r api.DatabaseRest
 	if err := m.cfg.CheckEntry(ctx, name, s.status.App); err != nil {
 		return err
 	}
-	return m.restoreAs(ctx, s, app.JoinName(r.As, app.ProjectOf(name)), r.At, check, step)
+	return m.restoreAs(ctx, s, copyName, r.At, check, step)
 }
 
 // Rewind gives a database the data of a moment, and keeps its current data. If it fails or ctx ends, the database has its current

@@ -213,6 +213,7 @@ func TestRestoreToAPointInTime(t *testing.T) {
 		c.refuses("the nearest time that works is")(restore(good.Add(-time.Hour), ""))
 		c.refuses("is in the future")(restore(good.Add(time.Hour), ""))
 		c.refuses("choose another name")(restore(good, "db"))
+		c.refuses("invalid name")(restore(good, "Rescue"))
 		c.refuses("without a dot")(restore(good, "loot.zebra"))
 		c.expectRowsAt(good, "good rows")
 		if c.server.Load() != server {
