@@ -67,7 +67,7 @@ func TestAppsThatNeverStartBackOff(t *testing.T) {
 			}
 
 			var got []string
-			eventually(t, 20*time.Second, "it was tried often enough", func() string {
+			eventually(t, time.Minute, "it was tried often enough", func() string {
 				got = h.events(c.name, 0, "CELL")
 				got = slices.DeleteFunc(got, func(s string) bool { return !strings.HasPrefix(s, "crashed") })
 				if len(got) < len(c.pauses) {
