@@ -35,8 +35,22 @@ func appPorts(a app.App, img cells.Image) []int {
 	return []int{app.DefaultPort}
 }
 
+// replacesProcess reports whether the arguments of a are a command of their own. The entrypoint of an image from buildpacks would add them
+// to its web process, so that the worker or the job of a Compose file became a web server. Options are still meant for that process, and an
+// image that the file doesn't build works as in Docker.
+func replacesProcess(a app.App, img cells.Image) bool {
+	isFromFile := a.Compose && (a.Origin.Image != "" || a.ProcessOf != "")
+	hasProgram := len(a.Command) == 0 && len(a.Args) > 0 && !strings.HasPrefix(a.Args[0], "-")
+	startsProcess := len(img.Entrypoint) == 1 && strings.HasPrefix(img.Entrypoint[0], "/cnb/process/")
+	return isFromFile && hasProgram && startsProcess
+}
+
 // commandLine returns the command and arguments of an instance.
 func commandLine(a app.App, img cells.Image) ([]string, error) {
+	if replacesProcess(a, img) {
+		return cells.Launched(a.Args), nil
+	}
+
 	all := slices.Concat(a.Command, a.Args)
 	if len(a.Command) == 0 {
 		rest := img.Cmd

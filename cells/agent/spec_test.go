@@ -72,6 +72,30 @@ func TestBuildSpec(t *testing.T) {
 	}
 }
 
+func TestCommandInAnImageFromBuildpacks(t *testing.T) {
+	const web = "/cnb/process/web"
+	built := app.ComposeOrigin{Image: "shop-worker"}
+	for name, c := range map[string]struct {
+		origin    app.ComposeOrigin
+		processOf string
+		args      []string
+		want      []string
+	}{
+		"a service":      {built, "", []string{"rq", "worker"}, cells.Launched([]string{"rq", "worker"})},
+		"a job":          {app.ComposeOrigin{}, "report", []string{"rake"}, cells.Launched([]string{"rake"})},
+		"no command":     {built, "", nil, []string{web}},
+		"an option":      {built, "", []string{"--debug"}, []string{web, "--debug"}},
+		"a pulled image": {app.ComposeOrigin{}, "", []string{"serve"}, []string{web, "serve"}},
+	} {
+		a := app.App{Spec: app.Spec{Compose: true, Args: c.args}}
+		a.Origin = c.origin
+		a.ProcessOf = c.processOf
+		if got, err := commandLine(a, cells.Image{Entrypoint: []string{web}}); !slices.Equal(got, c.want) {
+			t.Errorf("%s: got %q and %v, want %q", name, got, err, c.want)
+		}
+	}
+}
+
 func TestEnvironment(t *testing.T) {
 	a := app.App{Name: "web", Spec: app.Spec{MemoryMB: 64, Env: map[string]string{"A": "user", "EMPTY": "", "CF_INSTANCE_INDEX": "9"}},
 		AppStatus: app.AppStatus{Revision: 3},
