@@ -50,6 +50,8 @@ func ReadProcesses(from Buildable) (Processes, error) {
 		found.Warnings = append(found.Warnings, "the Procfile is ignored, as on Heroku, because heroku.yml has build.docker")
 	}
 
+	found.Warnings = append(found.Warnings, warnOfIgnoredSettings(from.Dir)...)
+
 	isGo := slices.Contains(LanguagesIn(from.Dir), buildpacks.LanguageGo)
 	found.relocate(func(program string) string {
 		if strings.Contains(program, "/") && !localpath.IsMissing(filepath.Join(from.Dir, strings.TrimPrefix(program, herokuAppDir))) {
