@@ -28,6 +28,8 @@ func TestDatabaseCommands(t *testing.T) {
 		{"ltc service show db --show-credentials", "@db.default.lattice.internal:5432/app"},
 		{"ltc service bind later db", "There is no app later yet. It will get DATABASE_URL"},
 		{"ltc service show db", "later (not deployed)"},
+		{"ltc create shop.shop IMAGE; ltc service create db.shop postgres --image IMAGE --no-wait", ""},
+		{"ltc service bind web.shop db", "service bind shop.shop db"},
 		{"!ltc service bind db web", "not the other way round"},
 		{"ltc stop db; ltc update web -e DATABASE_URL=own; ltc service bind web db", "web keeps its own DATABASE_URL"},
 		{"!ltc service shell db", "db isn't running"},

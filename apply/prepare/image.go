@@ -69,9 +69,9 @@ func GivenImages(ctx context.Context, e *apply.Env, project string, images sourc
 
 // Directory is like Prepare for a directory that has a source.Recipe. The directory is
 // built, and the plan gives the image and the variables in env to the app with the given full name. An existing app
-// loses the variables that only an earlier call gave it, and keeps all other settings.
+// loses the variables that only an earlier call gave it, and keeps all other settings. The build also gets the variables of bindings.
 func Directory(
-	ctx context.Context, e *apply.Env, name string, from source.Buildable, env map[string]string, preview bool,
+	ctx context.Context, e *apply.Env, name string, from source.Buildable, env map[string]string, bindings []app.ServiceBinding, preview bool,
 ) (*plan.Deployment, error) {
 	short, project := app.SplitName(name)
 	a, err := appOrDefault(ctx, e, name)
@@ -90,6 +90,7 @@ func Directory(
 	image := app.ClusterImagePrefix + project + "/" + short
 	if !preview {
 		build := from.Recipe.Apply(app.Build{Image: image, Source: filepath.Base(from.Dir), Args: args})
+		build = from.WithBindings(build, bindings)
 		r := app.BuildRequest{Build: build, Project: apply.BuildProject(name)}
 		e.Progress.Info("%s", announcements[from.Recipe])
 		if r.Secrets, err = BuildSecrets(ctx, e, project, from.Dockerfile); err != nil {

@@ -46,6 +46,28 @@ func hiddenBindings(p compose.Project, project string, bound app.BoundVariables)
 	return warnings
 }
 
+// WithBindings returns the build of the directory with the variables of bindings among its arguments, unless those have other values.
+// Buildpacks get the URLs, and a Dockerfile gets the URLs and parts that it declares.
+func (d Buildable) WithBindings(b app.Build, bindings []app.ServiceBinding) app.Build {
+	args := map[string]string{}
+	for _, binding := range bindings {
+		for _, variable := range slices.DeleteFunc([]string{binding.Variable, binding.Alias}, func(v string) bool { return v == "" }) {
+			for name, reference := range vcap.References(variable) {
+				if slices.Contains(d.Dockerfile.Args, name) || (d.Recipe == FromBuildpacks && name == variable) {
+					args[name] = reference
+				}
+			}
+		}
+	}
+
+	maps.Copy(args, b.Args)
+	if len(args) > len(b.Args) {
+		b.Args = args
+		b.Services = bindings
+	}
+	return b
+}
+
 // bindBuild gives a build some bindings if its arguments refer to any. b may be nil.
 func bindBuild(b *manifest.Build, bindings []app.ServiceBinding) {
 	if b != nil && len(b.ReferencedVariables()) > 0 {

@@ -73,6 +73,7 @@ type ProcfileApp struct {
 	Project   string            // for a fork, its parent
 	Dir       string            // the build context, as the Compose file names it
 	Processes map[string]string // as in Processes.Commands
+	WasSingle bool              // the web process keeps the name of the single app so far, and with that its addresses and volumes
 
 	Recipe    Recipe
 	Port      int               // the default of PORT; 0: app.DefaultPort
@@ -85,10 +86,10 @@ type ProcfileApp struct {
 // several directories can share it.
 func (p ProcfileApp) ServiceName(process string) string {
 	switch {
+	case process == WebProcess && (p.WasSingle || p.Name != p.Project):
+		return p.Name
 	case p.Name == p.Project:
 		return compose.AppName(process)
-	case process == WebProcess:
-		return p.Name
 	}
 	return compose.AppName(p.Name + "-" + process)
 }

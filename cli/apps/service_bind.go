@@ -103,6 +103,7 @@ func bindingCommand(st *cmdutil.Streams, cmd *cobra.Command, change bindingChang
 		case result.Deferred && result.Variable != "":
 			warnOfProjectVariable(ctx, st, c, project, result.Variable)
 			st.Success(name, "There is no app %s yet. It will get %s when you deploy it.", name, result.Variable)
+			warnOfSingleApp(ctx, st, c, name, service)
 			return nil
 		case result.Deferred:
 			st.Success(name, "A future app %s won't be bound to %s.", name, service)
@@ -138,6 +139,18 @@ func awaitBinding(ctx context.Context, st *cmdutil.Streams, c *client.Client, na
 		}
 		return nil
 	})
+}
+
+// warnOfSingleApp warns if a binding awaits the app web, although the project's directory was deployed under the project's name.
+func warnOfSingleApp(ctx context.Context, st *cmdutil.Streams, c *client.Client, name, service string) {
+	short, project := app.SplitName(name)
+	if short != source.WebProcess {
+		return
+	}
+	single := app.JoinName(project, project)
+	if s, err := c.App(ctx, single); err == nil && !slices.Contains(s.App.BoundServices(), app.JoinName(service, project)) {
+		st.Warn("%s doesn't get the database: if you meant that app, run '%s service bind %[1]s %[3]s'", single, st.Program, service)
+	}
 }
 
 // warnOfProjectVariable warns if a project has a variable with the name in which an app is to get a database's URL.

@@ -173,6 +173,7 @@ func (c *child) run(ctx context.Context) error {
 	c.holdApps(d)
 	newWeb := c.createsWeb(d)
 	if newWeb != nil {
+		c.takeBindingsOfWeb(newWeb)
 		c.addShortRoute(ctx, newWeb)
 	}
 	for _, s := range d.Steps { // so that what the brain would refuse is known before anything has changed

@@ -61,7 +61,8 @@ func (c *child) prepareSingleApp(ctx context.Context, from source.Buildable, pin
 			c.Progress.Warn("%q isn't served, because it's a link to nothing within the site: put the file itself there", link)
 		}
 	}
-	return prepare.Directory(ctx, &c.Env, name, from, env, c.Preview)
+	bindings := append(c.Variables.Bound.Bindings(name), c.bindingsOfWeb()...)
+	return prepare.Directory(ctx, &c.Env, name, from, env, bindings, c.Preview)
 }
 
 // useProcfile points src at a Compose file for the Procfile in from. It reports false if the directory is deployed as a single app.
@@ -104,9 +105,9 @@ func (c *child) useProcfile(ctx context.Context, from source.Buildable, src *sou
 	if command, hasWeb := processes[source.WebProcess]; hasWeb {
 		c.web = &await.PortSearch{App: app.JoinName(p.ServiceName(source.WebProcess), c.Deploy.Project), IsWeb: true}
 		if p.Recipe == source.FromDockerfile && command != "" {
-			host := app.App{Name: c.web.App}.DefaultHost(0)
-			c.advice = fmt.Sprintf("\nIf %s was written for buildpacks, this compose.yaml runs the Dockerfile's own command:\n"+
-				"services: {web: {build: ., env_file: [{path: .env, required: false}], x-lattice: {routes: [%s]}}}", found.File, host)
+			if c.advice, err = c.adviseOwnCommand(p, found.File); err != nil {
+				return false, err
+			}
 		}
 	}
 
@@ -114,6 +115,22 @@ func (c *child) useProcfile(ctx context.Context, from source.Buildable, src *sou
 		return false, err
 	}
 	return true, os.WriteFile(src.ComposeFiles[0], content, 0o644)
+}
+
+// adviseOwnCommand returns the advice to leave the web process to the Dockerfile. file is the one that lists the processes.
+func (c *child) adviseOwnCommand(p source.ProcfileApp, file string) (string, error) {
+	p.Processes = maps.Clone(p.Processes)
+	p.Processes[source.WebProcess] = ""
+	content, err := c.composeFileForUser(p)
+	return fmt.Sprintf("\nIf %s was written for buildpacks, this compose.yaml runs the Dockerfile's own command:\n%s", file, content), err
+}
+
+// composeFileForUser returns a Compose file to put into the directory, which then runs the processes with the same databases.
+func (c *child) composeFileForUser(p source.ProcfileApp) (string, error) {
+	p.Dir = "."
+	p.Variables = c.boundVariables(p)
+	content, err := p.ComposeFile()
+	return strings.TrimSpace(string(content)), err
 }
 
 // A webFailure is the error of a deploy whose new web app has failed.
@@ -187,9 +204,8 @@ func (c *child) warnOfProcfile(p source.ProcfileApp, file string) error {
 		return nil
 	}
 
-	p.Dir = "."
-	p.Variables = c.boundVariables(p)
-	content, err := p.ComposeFile()
+	p.WasSingle = true
+	content, err := c.composeFileForUser(p)
 	if err != nil {
 		return err
 	}
@@ -208,14 +224,41 @@ func (c *child) createsWeb(d *plan.Deployment) *plan.Step {
 	return &d.Steps[i]
 }
 
+// bindingsOfWeb returns the bindings that await the app web, if a new single app takes its place. Before the first deploy, a user can't
+// know that only a Procfile gives the app that name.
+func (c *child) bindingsOfWeb() []app.ServiceBinding {
+	web := app.JoinName(source.WebProcess, c.Deploy.Project)
+	live := apply.LiveApps(c.existing)
+	isNew := live[web].Image == "" && live[c.singleApp()].Image == ""
+	if !isNew || !c.hasOwnProject() || len(c.Variables.Bound[c.singleApp()]) > 0 {
+		return nil
+	}
+	return c.Variables.Bound.Bindings(web)
+}
+
+// takeBindingsOfWeb adds bindingsOfWeb to the step that creates a web app, if that is a single app.
+func (c *child) takeBindingsOfWeb(web *plan.Step) {
+	if web.App != c.singleApp() {
+		return
+	}
+	for _, b := range c.bindingsOfWeb() {
+		web.Want.Services = append(web.Want.Services, b)
+		c.Progress.Info("note: without a Procfile, the app is called %s, and gets the database %s that was bound to web", web.App, b.Service)
+	}
+}
+
+// hasOwnProject reports whether the project is named after the directory.
+func (c *child) hasOwnProject() bool {
+	return c.Deploy.Name == c.Deploy.Project && c.Deploy.Project != app.DefaultProject
+}
+
 // addShortRoute lets a new web app in a project of its own have the project's name as its host, if the brain allows that. The route
 // counts as added by hand, so later deploys keep it, and the user can remove it.
 func (c *child) addShortRoute(ctx context.Context, web *plan.Step) {
-	isOwnProject := c.Deploy.Name == c.Deploy.Project && c.Deploy.Project != app.DefaultProject
 	hasShortRoute := func(s app.Status) bool {
 		return slices.ContainsFunc(s.App.Routes, func(r app.Route) bool { return r.Host == c.Deploy.Project })
 	}
-	if !isOwnProject || slices.ContainsFunc(c.existing, hasShortRoute) || c.Variables.Provided[provided.ForkOf] != "" {
+	if !c.hasOwnProject() || slices.ContainsFunc(c.existing, hasShortRoute) || c.Variables.Provided[provided.ForkOf] != "" {
 		return
 	}
 

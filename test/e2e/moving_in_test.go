@@ -74,6 +74,7 @@ func TestDirectoriesWithoutAComposeFile(t *testing.T) {
 	h.bring("packs:1", withFiles(t, boxImage(t), []string{"CNB_USER_ID=1000", "CNB_GROUP_ID=1000"},
 		append(builderFiles(t, buildScript+toolScript), runImage)...))
 	h.script(h.dir, "printf hush | ltc secret set token --project secret; ltc env set --project chosen PORT=5000")
+	h.script(h.dir, "ltc service create db postgres --project single; ltc service bind web db --project single")
 
 	const (
 		base       = "FROM cluster/box:1\nCOPY . /www\nSTOPSIGNAL SIGKILL\n"
@@ -109,6 +110,11 @@ func TestDirectoriesWithoutAComposeFile(t *testing.T) {
 			"compose.yaml": "services:\n  db: {provider: {type: postgres, options: {version: 18}}}\n" +
 				"  web: {build: {context: ., args: [DATABASE_URL_NAME]}, depends_on: [db], x-lattice: {routes: ['declared:8080']}}"},
 			"Creating the postgres database", "app"},
+		"single": {map[string]string{"Dockerfile": base + "USER 0\nARG DATABASE_URL_NAME\n" +
+			"RUN /bin/busybox printf $DATABASE_URL_NAME >/www/index.html\nCMD test $DATABASE_URL && " + httpd + "$PORT"}, "bound to web", "app"},
+		"command": {map[string]string{"app.sh": "exit 1", "project.toml": descriptor,
+			"compose.yaml": "services: {web: {build: ., init: true, command: site httpd -f -p 8080, x-lattice: {routes: ['command:8080']}}}"},
+			"is deployed", "command"},
 		"composed": {map[string]string{"app.sh": strings.ReplaceAll(packed, "$PORT", "8080"), "project.toml": descriptor,
 			"compose.yaml": "services: {web: {build: ., init: true, x-lattice: {routes: ['composed:8080']}}}"}, "is deployed", "composed"},
 	} {
@@ -143,5 +149,37 @@ func TestDirectoriesWithoutAComposeFile(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// TestPrintedComposeFiles deploys the files that are advised for a Procfile that fails, and for one that a single app doesn't use.
+func TestPrintedComposeFiles(t *testing.T) {
+	tier.Long(t, "deploys")
+	t.Parallel()
+	h := newLab(t, "one").host("one")
+	h.up()
+	h.bring("box:1", boxImage(t))
+
+	const (
+		httpd      = "/bin/busybox httpd -f -h /www -p $PORT"
+		dockerfile = "FROM cluster/box:1\nCOPY . /www\nSTOPSIGNAL SIGKILL\nCMD " + httpd
+	)
+	for name, c := range map[string]struct{ web, script, host string }{
+		"failing": {"missing", `! ltc deploy 2>../out; sed '1,/own command:$/d' ../out >compose.yaml`, "web-failing"},
+		"single": {httpd, `mv Procfile ..; ltc deploy; mv ../Procfile .; ltc deploy >../out 2>&1
+			sed '1,/^To use them/d; /^Using/,$d' ../out >compose.yaml`, "single"},
+	} {
+		procfile := "web: " + c.web + "\nworker: /bin/busybox sleep 9999\n"
+		dir := h.folder(name, map[string]string{"Dockerfile": dockerfile, "Procfile": procfile, "index.html": name})
+		h.script(dir, c.script+"; ltc deploy")
+		eventually(t, long, name+" answers", func() string {
+			if _, body, err := h.get(c.host+"."+domain, "/"); err != nil || body != name {
+				return body + errString(err)
+			}
+			return ""
+		})
+		if worker := h.status("worker." + name); worker.RunningCount() != 1 {
+			t.Errorf("the worker of %s doesn't run: %+v", name, worker.Instances)
+		}
 	}
 }
