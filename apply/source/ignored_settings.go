@@ -5,18 +5,21 @@ import (
 	"fmt"
 	"path/filepath"
 	"strings"
+
+	"lattice/apply/localpath"
 )
 
 const (
-	adviceOnSchedule = "'ltc schedule add' runs a command at set times"
-	adviceOnCheck    = "'ltc update APP --check-url PORT:/PATH' sets a health check"
-	adviceOnScale    = "'ltc scale' sets the number of instances"
+	adviceOnBuildpacks = "a project.toml chooses buildpacks"
+	adviceOnSchedule   = "'ltc schedule add' runs a command at set times"
+	adviceOnCheck      = "'ltc update APP --check-url PORT:/PATH' sets a health check"
+	adviceOnScale      = "'ltc scale' sets the number of instances"
 )
 
 // ignoredSettings are what the JSON files of other platforms can ask for, and Lattice doesn't do. Dots separate nested keys.
 var ignoredSettings = []struct{ file, key, advice string }{
 	{"app.json", "addons", "'ltc service create db postgres' creates a database"},
-	{"app.json", "buildpacks", "a project.toml chooses buildpacks"},
+	{"app.json", "buildpacks", adviceOnBuildpacks},
 	{"app.json", "cron", adviceOnSchedule},
 	{"app.json", "env", "'ltc env set NAME=VALUE' sets variables"},
 	{"app.json", "formation", adviceOnScale},
@@ -28,8 +31,23 @@ var ignoredSettings = []struct{ file, key, advice string }{
 	{"railway.json", "deploy.numReplicas", adviceOnScale},
 }
 
-// warnOfIgnoredSettings returns a warning for each of the ignoredSettings that a directory has.
+// ignoredFiles are the files of other platforms that Lattice doesn't read at all.
+var ignoredFiles = []struct{ file, advice string }{
+	{".buildpacks", adviceOnBuildpacks},
+	{"CHECKS", adviceOnCheck},
+	{"DOKKU_SCALE", adviceOnScale},
+	{"nixpacks.toml", "a Dockerfile can run its steps, and a Procfile its start command"},
+	{"railway.toml", "put its startCommand into a Procfile as web, and its preDeployCommand as release"},
+}
+
+// warnOfIgnoredSettings returns a warning for each of the ignoredFiles and ignoredSettings that a directory has.
 func warnOfIgnoredSettings(dir string) (warnings []string) {
+	for _, f := range ignoredFiles {
+		if !localpath.IsMissing(filepath.Join(dir, f.file)) {
+			warnings = append(warnings, fmt.Sprintf("%s is ignored: %s", f.file, f.advice))
+		}
+	}
+
 	decoded := map[string]any{}
 	for _, s := range ignoredSettings {
 		value, wasRead := decoded[s.file]

@@ -13,6 +13,8 @@ func TestIgnoredSettingsAreNamed(t *testing.T) {
 		{"app.json", `{"scripts": {"dokku": {"predeploy": "migrate"}}}`, "scripts in app.json is ignored"},
 		{"app.json", `{"name": "shop", "addons": [], "env": {}}`, ""},
 		{"app.json", `[1`, ""},
+		{".buildpacks", "heroku/nodejs\nheroku/ruby\n", ".buildpacks is ignored"},
+		{"railway.toml", "[deploy]\nstartCommand = 'serve'\n", "railway.toml is ignored"},
 		{"railway.json", `{"deploy": {"startCommand": "report", "cronSchedule": "0 5 * * *"}}`, "deploy.cronSchedule in railway.json"},
 		{"railway.json", `{"build": "x", "deploy": {"startCommand": "serve", "cronSchedule": null}}`, ""},
 	} {
