@@ -6,9 +6,9 @@
 package lategc
 
 import (
-	"runtime/debug"
 	"syscall"
 	"time"
+	_ "unsafe" // for go:linkname
 )
 
 func init() {
@@ -16,6 +16,12 @@ func init() {
 		return
 	}
 
-	usual := debug.SetGCPercent(800)
-	time.AfterFunc(time.Second, func() { debug.SetGCPercent(usual) })
+	usual := setGCPercent(800)
+	time.AfterFunc(time.Second, func() { setGCPercent(usual) })
 }
+
+// setGCPercent is what debug.SetGCPercent calls. Packages whose imports are ready are initialized in alphabetical order, so
+// runtime/debug comes after hundreds of libraries, and after the first collection.
+//
+//go:linkname setGCPercent runtime/debug.setGCPercent
+func setGCPercent(percent int32) (previous int32)

@@ -8,7 +8,7 @@ import (
 	"lattice/test/tier"
 )
 
-// TestCollectorIsDelayedInTime checks that package lategc is initialized before the library that allocates most.
+// TestCollectorIsDelayedInTime checks that package lategc is initialized before nearly all libraries, which need package os.
 func TestCollectorIsDelayedInTime(t *testing.T) {
 	tier.Integration(t)
 	cmd := exec.Command(binary, "help")
@@ -16,7 +16,7 @@ func TestCollectorIsDelayedInTime(t *testing.T) {
 	out, err := cmd.CombinedOutput()
 
 	_, later, _ := strings.Cut(string(out), "init lattice/internal/lategc ")
-	if err != nil || !strings.Contains(later, "/jsonschema/") {
+	if err != nil || !strings.Contains(later, "init os ") {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
