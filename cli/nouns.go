@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -97,15 +96,19 @@ func completeFlags(cmd *cobra.Command) {
 		fl.Lookup("yes").Hidden = true
 	}
 
-	var names []string
-	fl.VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
 	normalize := fl.GetNormalizeFunc()
 	fl.SetNormalizeFunc(func(fl *pflag.FlagSet, name string) pflag.NormalizedName {
-		if other := otherFlagNames[name]; slices.Contains(names, other) && !slices.Contains(names, name) {
+		if other, ok := otherFlagNames[name]; ok && definesFlag(fl, other) && !definesFlag(fl, name) {
 			name = other
 		}
 		return normalize(fl, name)
 	})
+}
+
+// definesFlag reports whether fl has a flag with exactly this name. Unlike Lookup, it doesn't normalize the name.
+func definesFlag(fl *pflag.FlagSet, name string) (found bool) {
+	fl.VisitAll(func(f *pflag.Flag) { found = found || f.Name == name })
+	return found
 }
 
 // forward is the value of a boolean flag that sets another flag.

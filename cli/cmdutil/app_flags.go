@@ -44,12 +44,12 @@ func (f *AppFlags) Register(cmd *cobra.Command) {
 	f.RegisterFields(fl)
 	f.registerChecks(fl)
 	f.Follow.register(fl)
-	fl.StringArrayVarP(&f.routes, "http-route", "R", nil, "route `HOST[/PATH][:PORT]` to the app instead of APP.DOMAIN; may be repeated")
-	fl.StringArrayVar(&f.RouteOptions, "route-option", nil, routeOptionHelp+strings.Join(app.RouteOptionKeys(), ", "))
-	fl.StringArrayVarP(&f.tcpRoutes, "tcp-route", "T", nil, "forward a TCP port from the router to the app: "+
+	fl.VarP((*stringList)(&f.routes), "http-route", "R", "route `HOST[/PATH][:PORT]` to the app instead of APP.DOMAIN; may be repeated")
+	fl.Var((*stringList)(&f.RouteOptions), "route-option", routeOptionHelp+strings.Join(app.RouteOptionKeys(), ", "))
+	fl.VarP((*stringList)(&f.tcpRoutes), "tcp-route", "T", "forward a TCP port from the router to the app: "+
 		"`[ADDRESS:]EXTERNAL[:PORT]`; auto picks a free port; append ,sni=NAME ,proxy-protocol or ,idle-timeout=TIME for options; may "+
 		"be repeated")
-	fl.StringArrayVar(&f.udpRoutes, "udp-route", nil, "forward a UDP port from the router to the app: `[ADDRESS:]EXTERNAL[:PORT]`; "+
+	fl.Var((*stringList)(&f.udpRoutes), "udp-route", "forward a UDP port from the router to the app: `[ADDRESS:]EXTERNAL[:PORT]`; "+
 		"append ,idle-timeout=TIME to change when idle sessions expire; may be repeated")
 	fl.BoolVar(&f.values.NoRoutes, "no-routes", false, "don't route HTTP requests to the app")
 	fl.BoolVarP(&f.Root, "run-as-root", "r", false, "")
@@ -58,7 +58,7 @@ func (f *AppFlags) Register(cmd *cobra.Command) {
 
 // RegisterFields adds the flags for the environment, and for the appdiff.Fields with the given names, or all without names.
 func (f *AppFlags) RegisterFields(fl *pflag.FlagSet, only ...string) {
-	fl.StringArrayVarP(&f.env, "env", "e", nil, "set the variable `NAME=VALUE`; NAME alone copies it from your environment; may be repeated")
+	fl.VarP((*stringList)(&f.env), "env", "e", "set the variable `NAME=VALUE`; NAME alone copies it from your environment; may be repeated")
 	fl.StringVar(&f.envFile, "env-file", "", "read variables from `FILE`, as env_file in Compose does")
 	f.values.Instances = 1
 	f.lists = map[string]*[]string{}

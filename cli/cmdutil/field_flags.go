@@ -50,11 +50,11 @@ func (f *AppFlags) registerField(fl *pflag.FlagSet, field appdiff.Field) {
 			fl.IntVarP(p, name, short, *p, help)
 		}
 	default:
+		f.lists[name] = new([]string)
 		if field.Unit == appdiff.CommaList {
-			f.lists[name] = new([]string)
 			fl.VarP((*commaList)(f.lists[name]), name, short, help)
 		} else {
-			f.lists[name] = fl.StringArrayP(name, short, nil, help)
+			fl.VarP((*stringList)(f.lists[name]), name, short, help)
 		}
 	}
 }
@@ -150,6 +150,21 @@ func (l *commaList) Append(text string) error {
 }
 
 func (l *commaList) Replace(values []string) error {
+	*l = values
+	return nil
+}
+
+// A stringList is the value of a flag that may be repeated. pflag's own allocates 4 kB for each flag to format the empty default,
+// and every command registers the flags of all.
+type stringList []string
+
+func (l *stringList) Set(text string) error    { return l.Append(text) }
+func (l *stringList) String() string           { return strings.Join(*l, ",") }
+func (*stringList) Type() string               { return "stringArray" }
+func (l *stringList) GetSlice() []string       { return *l }
+func (l *stringList) Append(text string) error { return l.Replace(append(*l, text)) }
+
+func (l *stringList) Replace(values []string) error {
 	*l = values
 	return nil
 }
