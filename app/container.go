@@ -2,7 +2,7 @@ package app
 
 import (
 	"crypto/sha256"
-	"fmt"
+	"encoding/hex"
 	"strings"
 	"time"
 )
@@ -48,7 +48,8 @@ func (in Instance) ContainerID() string {
 		return ""
 	}
 	for id := in.ID; ; {
-		if id = fmt.Sprintf("%x", sha256.Sum256([]byte(id))); strings.ContainsAny(id[:shortIDDigits], "abcdef") {
+		sum := sha256.Sum256([]byte(id))
+		if id = hex.EncodeToString(sum[:]); strings.ContainsAny(id[:shortIDDigits], "abcdef") {
 			return id
 		}
 	}
@@ -56,7 +57,8 @@ func (in Instance) ContainerID() string {
 
 // ShortContainerID returns the first 12 digits of ContainerID, which are the default host name of a Compose container.
 func (in Instance) ShortContainerID() string {
-	return fmt.Sprintf("%.*s", shortIDDigits, in.ContainerID())
+	id := in.ContainerID()
+	return id[:min(len(id), shortIDDigits)]
 }
 
 const shortIDDigits = 12

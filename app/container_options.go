@@ -246,7 +246,7 @@ func (p *problems) containerLimits(o ContainerOptions) {
 	if o.CPULimit < 0 || o.CPULimit > MaxCPUMilli || (o.CPULimit > 0 && o.CPULimit < 10) {
 		p.add("cpu_limit is %d thousandths of a core: it must be 10 to %d, or 0 for no limit", o.CPULimit, MaxCPUMilli)
 	}
-	if !cpuSet().MatchString(o.CPUSet) {
+	if o.CPUSet != "" && !cpuSet().MatchString(o.CPUSet) {
 		p.add("invalid CPU set %s: use numbers and ranges, such as 0-3,8", quote(o.CPUSet))
 	}
 	if o.LogRateLimit != nil && *o.LogRateLimit < 0 {

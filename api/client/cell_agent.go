@@ -49,9 +49,10 @@ func (c *Client) SendReport(ctx context.Context, r wire.CellReport) error {
 func usageReport(r wire.CellReport) wire.CellReport {
 	sum := sha256.New()
 	enc := json.NewEncoder(sum)
-	for _, in := range r.Instances {
+	var in app.Instance // one copy for all, because it's large and escapes
+	for _, in = range r.Instances {
 		r.Usage = append(r.Usage, in.SwapUsage(app.InstanceUsage{}))
-		_ = enc.Encode(in) // our own types can always be encoded
+		_ = enc.Encode(&in) // our own types can always be encoded
 	}
 	r.Instances = nil
 	r.Checksum = hex.EncodeToString(sum.Sum(nil))

@@ -1,17 +1,16 @@
 package agent
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"lattice/app"
 	"lattice/app/wire"
 	"lattice/cells/agent/health"
+	"lattice/cells/agent/lifecycle"
 	"lattice/internal/backoff"
 )
 
@@ -212,11 +211,18 @@ func (a *Agent) Movable() (n, bound int) {
 func (a *Agent) Instances() []app.Instance {
 	host := a.host()
 	a.mu.Lock()
-	views := make([]app.Instance, 0, len(a.instances))
+	states := make([]*lifecycle.State, 0, len(a.instances))
 	for _, in := range a.instances {
-		v := in.state().Status()
+		states = append(states, in.state())
+	}
+	a.mu.Unlock()
+
+	slices.SortFunc(states, (*lifecycle.State).Compare) // before they're copied, because an app.Instance is large
+	views := make([]app.Instance, 0, len(states))
+	for _, s := range states {
+		v := s.Status()
 		v.Host = host
-		if v.IP != "" && in.state().Assignment.App.HostNetwork {
+		if v.IP != "" && s.Assignment.App.HostNetwork {
 			v.IP = host // its lease has the address that the machine had when it started
 		}
 		if ip, err := netip.ParseAddr(v.IP); err == nil && !a.cfg.PrivateNetwork.HasHostPorts(ip) {
@@ -227,10 +233,5 @@ func (a *Agent) Instances() []app.Instance {
 		}
 		views = append(views, v)
 	}
-	a.mu.Unlock()
-
-	slices.SortFunc(views, func(x, y app.Instance) int {
-		return cmp.Or(strings.Compare(x.App, y.App), cmp.Compare(x.Index, y.Index), strings.Compare(x.ID, y.ID))
-	})
 	return views
 }

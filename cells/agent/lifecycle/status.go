@@ -12,6 +12,12 @@ import (
 // shownPause is how long a capture must last to be reported. Snapshots for copies cause a shorter pause every few seconds.
 const shownPause = 250 * time.Millisecond
 
+// Compare orders instances by app, index and ID.
+func (s *State) Compare(other *State) int {
+	x, y := s.status, other.status
+	return cmp.Or(cmp.Compare(x.App, y.App), cmp.Compare(x.Index, y.Index), cmp.Compare(x.ID, y.ID))
+}
+
 // Status returns the instance as the cell reports it. Readers ask the methods in app/instance_state.go about the result.
 func (s *State) Status() app.Instance {
 	v := *s.status

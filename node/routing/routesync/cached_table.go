@@ -102,7 +102,7 @@ func (rs *Sync) saveTable() error {
 		Full:         true,
 		Domain:       rs.domain,
 		Certificates: rs.certificateSettings.Load(),
-		Apps:         slices.Collect(maps.Values(rs.apps)),
+		Apps:         slices.AppendSeq(make([]wire.RouteConfig, 0, len(rs.apps)), maps.Values(rs.apps)),
 		Peers:        rs.peers,
 		Network:      rs.Network.cell(),
 	}

@@ -16,11 +16,12 @@ const maxFormerAddresses = 500
 // kept is the previous result. Each cell keeps a separate list, which is enough: containers only know the answers of
 // their cell's name server. users has the app of each container's address.
 func keepAddresses(kept []cells.KeptAddress, services []cells.Service, users map[netip.Addr]string) []cells.KeptAddress {
-	var current, former []cells.KeptAddress
-	byName := map[string]cells.Service{}
-	isCurrent := map[netip.Addr]bool{}
-	for _, s := range services {
-		byName[s.App] = s
+	var former []cells.KeptAddress
+	current := make([]cells.KeptAddress, 0, len(services))
+	byName := make(map[string]int, len(services))
+	isCurrent := make(map[netip.Addr]bool, len(services))
+	for i, s := range services {
+		byName[s.App] = i
 		for _, in := range s.Instances {
 			if in.Current && !s.Compose.NoAddress {
 				current = append(current, cells.KeptAddress{IP: in.IP, App: s.App, Index: in.Index, ID: in.ID})
@@ -30,8 +31,15 @@ func keepAddresses(kept []cells.KeptAddress, services []cells.Service, users map
 	}
 
 	for _, k := range kept {
-		s := byName[k.App]
-		if user, inUse := users[k.IP]; !isCurrent[k.IP] && (!inUse || (user == k.App && s.Compose != nil)) {
+		if isCurrent[k.IP] {
+			continue
+		}
+
+		var s cells.Service
+		if i, ok := byName[k.App]; ok {
+			s = services[i]
+		}
+		if user, inUse := users[k.IP]; !inUse || (user == k.App && s.Compose != nil) {
 			k.Successor = successor(k, s)
 			former = append(former, k)
 		}

@@ -60,30 +60,33 @@ func (rs *Sync) mayBeBehind(r wire.RouteUpdate) bool {
 
 // applyInstances updates the apps whose local instances have changed.
 func (rs *Sync) applyInstances(all []app.Instance) {
-	here := make(map[string]app.Instance, len(all))
+	isHere := make(map[string]bool, len(all))
 	changed := map[string]bool{}
-	for _, in := range all {
-		here[in.ID] = in
-	}
 
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
+
+	if rs.local == nil {
+		rs.local = make(map[string]app.Instance, len(all))
+	}
 
 	for i := range all {
 		in := &all[i]
 		if was := rs.local[in.ID]; !in.SameRoutes(&was) || !sameNetworking(in, &was) {
 			changed[in.App] = true
 		}
+		isHere[in.ID] = true
+		rs.local[in.ID] = *in // in place, because a new map would allocate each instance again
 	}
 
 	for id := range rs.local {
-		if _, ok := here[id]; !ok {
+		if !isHere[id] {
 			changed[rs.local[id].App] = true
+			delete(rs.local, id)
 		}
 	}
 
 	first := !rs.localKnown
-	rs.local = here
 	rs.localKnown = true
 	if !first && len(changed) == 0 {
 		return

@@ -2,6 +2,7 @@ package routesync
 
 import (
 	"cmp"
+	"iter"
 	"maps"
 	"net/netip"
 	"slices"
@@ -46,17 +47,19 @@ func (p *PrivateNetwork) config(member wire.CellNetwork) control.Config {
 	n.RunsAs = routes.appsOfTasks()
 	processes := processesOf(routes.apps)
 	bound := isolatedClients(members)
-	here := slices.AppendSeq(make([]app.Instance, 0, len(routes.local)), maps.Values(routes.local))
-	users, listed := map[netip.Addr]string{}, map[string]bool{} // apps by the addresses of their containers; IDs of instances
-	chosen := map[string]string{}                               // virtual addresses, by project and user-chosen address
+	var unconfirmed []app.Instance                         // what the routes say of this cell, until its own state is known
+	users := make(map[netip.Addr]string, len(routes.apps)) // apps by the addresses of their containers
+	listed := make(map[string]bool, len(routes.apps))      // IDs of instances
+	chosen := map[string]string{}                          // virtual addresses, by project and user-chosen address
+	n.Services = slices.Grow(n.Services, len(routes.apps))
 
 	for _, name := range slices.Sorted(maps.Keys(routes.apps)) { // so that no difference appears where there is none
 		a := routes.withLocal(routes.apps[name])
 		for _, in := range a.Instances {
 			if !routes.localKnown && in.Cell == p.id { // after a restart, the containers still have questions
-				here = append(here, in.Instance())
+				unconfirmed = append(unconfirmed, in.Instance())
 				if a.ForkOf != "" {
-					here[len(here)-1].Fork = app.ForkWorkload
+					unconfirmed[len(unconfirmed)-1].Fork = app.ForkWorkload
 				}
 			}
 			if ip, err := netip.ParseAddr(in.IP); err == nil && !a.NoAddress {
@@ -87,12 +90,17 @@ func (p *PrivateNetwork) config(member wire.CellNetwork) control.Config {
 		}
 	}
 
-	local := map[netip.Addr]string{}
+	here := maps.Values(routes.local)
+	if !routes.localKnown {
+		here = slices.Values(unconfirmed)
+	}
+
+	local := make(map[netip.Addr]string, len(routes.local))
 	servers := map[netip.Addr][]string{}
 	ownSearch := map[netip.Addr]bool{}
 	unlisted := map[netip.Addr]time.Time{}
 
-	for _, in := range here {
+	for in := range here {
 		if ip, err := netip.ParseAddr(in.IP); err == nil && !in.SharesNetwork {
 			local[ip] = app.ClientName(cmp.Or(n.RunsAs[in.App], in.App))
 			users[ip] = in.App
@@ -140,9 +148,9 @@ func (p *PrivateNetwork) config(member wire.CellNetwork) control.Config {
 }
 
 // forkRoles returns control.Config.Forks.
-func forkRoles(here []app.Instance) map[netip.Addr]app.ForkRole {
+func forkRoles(here iter.Seq[app.Instance]) map[netip.Addr]app.ForkRole {
 	roles := map[netip.Addr]app.ForkRole{}
-	for _, in := range here {
+	for in := range here {
 		if ip, err := netip.ParseAddr(in.IP); err == nil && in.Fork != "" {
 			roles[ip] = in.Fork
 		}
