@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"net/url"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
+
+	"lattice/internal/lazy"
 )
 
 // Buildpacks of Cloud Foundry that need more than an ID.
@@ -51,12 +52,12 @@ func (c *call) warnAll(all warnings) {
 func withoutLogins(names []string) []string {
 	names = slices.Clone(names)
 	for i, name := range names {
-		names[i] = urlLogin.ReplaceAllString(name, "://")
+		names[i] = urlLogin().ReplaceAllString(name, "://")
 	}
 	return names
 }
 
-var urlLogin = regexp.MustCompile(`://[^/]*@`)
+var urlLogin = lazy.Regexp(`://[^/]*@`)
 
 // checkBuildpacks refuses names that no build could use, and passes on warnings about the remaining buildpacks and
 // their configuration variables.
@@ -111,21 +112,21 @@ func resolveBuildpacks(names []string, w *warnings) ([]buildpack, error) {
 }
 
 var (
-	paketoImage = regexp.MustCompile(`^docker://(?:(?:index\.)?docker\.io/|gcr\.io/)?paketo-?buildpacks/([\w-]+)([:@].+)?$`)
+	paketoImage = lazy.Regexp(`^docker://(?:(?:index\.)?docker\.io/|gcr\.io/)?paketo-?buildpacks/([\w-]+)([:@].+)?$`)
 	// plainName matches the names that differ from Cloud Foundry's own only in how the buildpack is packaged.
-	plainName  = regexp.MustCompile(`^(dotnet.core|[a-z]+)[_-]buildpack([_-](offline|online|cached|latest|cflinuxfs\d))*$`)
-	scpAddress = regexp.MustCompile(`^git@([\w.-]+):`)
-	cnbID      = regexp.MustCompile(`^[A-Za-z0-9][\w./-]{0,200}(@[\w.+-]{1,50})?$`)
+	plainName  = lazy.Regexp(`^(dotnet.core|[a-z]+)[_-]buildpack([_-](offline|online|cached|latest|cflinuxfs\d))*$`)
+	scpAddress = lazy.Regexp(`^git@([\w.-]+):`)
+	cnbID      = lazy.Regexp(`^[A-Za-z0-9][\w./-]{0,200}(@[\w.+-]{1,50})?$`)
 )
 
 func resolveBuildpack(name string, w *warnings) (buildpack, error) {
-	if m := paketoImage.FindStringSubmatch(name); m != nil {
+	if m := paketoImage().FindStringSubmatch(name); m != nil {
 		if m[2] != "" && m[2] != ":latest" {
 			w.add(pinnedVersion, name, "paketo-buildpacks/"+m[1])
 		}
 		return buildpack{id: "paketo-buildpacks/" + m[1]}, nil
 	}
-	if address := scpAddress.ReplaceAllString(name, "ssh://$1/"); strings.Contains(address, "://") {
+	if address := scpAddress().ReplaceAllString(name, "ssh://$1/"); strings.Contains(address, "://") {
 		return resolveBuildpackURL(address, w)
 	}
 
@@ -134,11 +135,11 @@ func resolveBuildpack(name string, w *warnings) (buildpack, error) {
 	p, known := languageBuildpack(lower)
 	isID := strings.Contains(name, "/") || (!strings.Contains(name, "_") && !strings.Contains(lower, "buildpack") && !isVendorName(lower))
 	switch {
-	case isID && cnbID.MatchString(name):
+	case isID && cnbID().MatchString(name):
 		return buildpack{id: name}, nil
 	case isID || !known:
 		return buildpack{}, unprocessable("The buildpack %.100q has no counterpart here. "+otherBuildpacks, name)
-	case !plainName.MatchString(lower):
+	case !plainName().MatchString(lower):
 		w.add("The buildpack %s counts as %s: its own version and additions don't apply.", name, p.name)
 	}
 	return p, nil
@@ -183,7 +184,7 @@ func resolveBuildpackURL(address string, w *warnings) (buildpack, error) {
 
 	p, known := languageBuildpack(repo)
 	switch {
-	case owner == "paketo-buildpacks" && cnbID.MatchString(repo):
+	case owner == "paketo-buildpacks" && cnbID().MatchString(repo):
 		p = buildpack{id: owner + "/" + repo}
 	case !known:
 		return buildpack{}, unprocessable("The buildpack %.200s is not supported: of those with a URL, only Cloud Foundry's own for "+

@@ -2,11 +2,11 @@ package cloudfoundry
 
 import (
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"lattice/apply/yaml"
+	"lattice/internal/lazy"
 )
 
 // Cloud Foundry's Java buildpack reads YAML from variables named JBP_CONFIG_COMPONENT, and Paketo's has a variable for
@@ -67,7 +67,7 @@ func isJRE(component string) bool {
 }
 
 // javaVersion matches versions such as 17.+ and 1.8.0_+. Its group is the major version.
-var javaVersion = regexp.MustCompile(`^(?:1\.)?(\d+)(?:[._+].*)?$`)
+var javaVersion = lazy.Regexp(`^(?:1\.)?(\d+)(?:[._+].*)?$`)
 
 // javaSetting returns the counterpart of a component's setting. The variable is empty if there is none, and the result is empty
 // if Paketo does the same anyway.
@@ -75,7 +75,7 @@ func javaSetting(component, key, value string) (variable, result string) {
 	if isJRE(component) {
 		component, key = "JRE", strings.TrimPrefix(key, "jre.")
 	}
-	major := javaVersion.FindStringSubmatch(value)
+	major := javaVersion().FindStringSubmatch(value)
 	switch setting := component + " " + key; {
 	case setting == "JRE version" && major != nil:
 		return "BP_JVM_VERSION", major[1]

@@ -3,13 +3,13 @@ package cloudfoundry
 import (
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"lattice/app"
 	"lattice/app/human"
 	"lattice/app/vcap"
+	"lattice/internal/lazy"
 )
 
 // A launcher says how to run commands in an image so that the software installed by the buildpacks is found.
@@ -46,10 +46,10 @@ func formerPrefixes() map[launcher][]string {
 
 var (
 	// plainCommand matches the path of a program with arguments that need no shell.
-	plainCommand = regexp.MustCompile(`^\.?/[\w./-]+( [\w./:=,@+-]+)*$`)
+	plainCommand = lazy.Regexp(`^\.?/[\w./-]+( [\w./:=,@+-]+)*$`)
 
 	// cnbProcess matches the program that runs a process of Cloud Native Buildpacks. It is the launcher, which must run only once.
-	cnbProcess = regexp.MustCompile(`^/cnb/process/[\w.-]+$`)
+	cnbProcess = lazy.Regexp(`^/cnb/process/[\w.-]+$`)
 )
 
 // command returns the arguments that run a shell command, or nil for "". Simple commands also work in images without a
@@ -58,9 +58,9 @@ func (l launcher) command(text string) []string {
 	switch {
 	case text == "":
 		return nil
-	case l == launchCNB && cnbProcess.MatchString(text):
+	case l == launchCNB && cnbProcess().MatchString(text):
 		return []string{text}
-	case l == launchPlain && plainCommand.MatchString(text):
+	case l == launchPlain && plainCommand().MatchString(text):
 		if words := strings.Fields(text); commandText(words) == text { // else it looks like a prefix
 			return words
 		}
@@ -78,7 +78,7 @@ func commandText(all []string) string {
 			return all[n]
 		}
 	}
-	if text := strings.Join(all, " "); len(strings.Fields(text)) == len(all) && plainCommand.MatchString(text) {
+	if text := strings.Join(all, " "); len(strings.Fields(text)) == len(all) && plainCommand().MatchString(text) {
 		return text
 	}
 	return human.Command(all)

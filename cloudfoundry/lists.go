@@ -7,11 +7,12 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"lattice/internal/lazy"
 )
 
 const maxPage = 5000
@@ -194,13 +195,13 @@ type requirement struct {
 	negated bool
 }
 
-var requirementSyntax = regexp.MustCompile(`^ *(?:!([\w./-]+)|([\w./-]+)(?:(==?|!=)([\w.-]*)| +(in|notin) +\(([\w., -]+)\))?) *(?:,|$)`)
+var requirementSyntax = lazy.Regexp(`^ *(?:!([\w./-]+)|([\w./-]+)(?:(==?|!=)([\w.-]*)| +(in|notin) +\(([\w., -]+)\))?) *(?:,|$)`)
 
 // parseSelector parses text such as "env=prod,tier in (web,db),!old".
 func parseSelector(text string) (selector, error) {
 	var s selector
 	for text != "" {
-		m := requirementSyntax.FindStringSubmatch(text)
+		m := requirementSyntax().FindStringSubmatch(text)
 		if m == nil || len(s) == 50 {
 			return nil, badQuery("Invalid label_selector value")
 		}

@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"lattice/app"
 	"lattice/apply/yaml"
+	"lattice/internal/lazy"
 )
 
 // Limits of a manifest.
@@ -239,11 +239,11 @@ func (m manifestApp) withoutEffect() (ignored []string) {
 	return ignored
 }
 
-var sizeSyntax = regexp.MustCompile(`^(\d{1,15}(?:\.\d+)?) ?(?:([KMGT])I?B?|B)$`)
+var sizeSyntax = lazy.Regexp(`^(\d{1,15}(?:\.\d+)?) ?(?:([KMGT])I?B?|B)$`)
 
 // parseBytes parses a size such as 512M, 1.5GB or 16KiB. All units are powers of 1024.
 func parseBytes(text string) (int64, error) {
-	if m := sizeSyntax.FindStringSubmatch(strings.ToUpper(strings.TrimSpace(text))); m != nil {
+	if m := sizeSyntax().FindStringSubmatch(strings.ToUpper(strings.TrimSpace(text))); m != nil {
 		n, _ := strconv.ParseFloat(m[1], 64) // it has matched
 		n *= float64(int64(1) << (10 * strings.Index("BKMGT", cmp.Or(m[2], "B"))))
 		if n < 1<<60 {

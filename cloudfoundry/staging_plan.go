@@ -5,12 +5,12 @@ import (
 	"encoding/json"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"lattice/app/buildpacks"
 	"lattice/apply/yaml"
+	"lattice/internal/lazy"
 )
 
 // A buildKind is a way to turn a package into an image.
@@ -164,7 +164,7 @@ func (p *stagingPlan) chooseBuildpacks(source *archive, packs []buildpack) error
 }
 
 // aptLine matches a valid line of an Aptfile.
-var aptLine = regexp.MustCompile(`^[^[:cntrl:]]+$`)
+var aptLine = lazy.Regexp(`^[^[:cntrl:]]+$`)
 
 // translateApt adds an Aptfile for the source's apt.yml, and reports whether there are packages to install.
 func (p *stagingPlan) translateApt(source *archive, named bool) (bool, error) {
@@ -202,7 +202,7 @@ func (p *stagingPlan) translateApt(source *archive, named bool) (bool, error) {
 			}
 
 			value := cmp.Or(values["name"], values[""])
-			if !aptLine.MatchString(value) {
+			if !aptLine().MatchString(value) {
 				return false, unprocessable("apt.yml, line %d: an item of %s must be one line of text.", item.Line, f.Key.Value)
 			}
 			lines = append(lines, prefix+value+"\n")
@@ -220,11 +220,11 @@ func (p *stagingPlan) translateApt(source *archive, named bool) (bool, error) {
 }
 
 // languageVersion matches a version such as 3.12, 3.12.x or 3.12.4, with its parts that are numbers as a group.
-var languageVersion = regexp.MustCompile(`^(\d+(?:\.\d+){0,2})(?:\.[x*+])*$`)
+var languageVersion = lazy.Regexp(`^(\d+(?:\.\d+){0,2})(?:\.[x*+])*$`)
 
 // versionConstraint converts a version to the syntax of Paketo's buildpacks, or returns "" for an invalid version.
 func versionConstraint(version string) string {
-	m := languageVersion.FindStringSubmatch(strings.TrimSpace(version))
+	m := languageVersion().FindStringSubmatch(strings.TrimSpace(version))
 	switch {
 	case m == nil:
 		return ""
@@ -258,7 +258,7 @@ func (p *stagingPlan) configureGo(source *archive) {
 	p.setDefault("BP_GO_BUILD_IMPORT_PATH", p.env["GOPACKAGENAME"])
 	module := p.env["GOPACKAGENAME"]
 	data, _ := readSmallFile(source, "go.mod") // the build reports any problem with the file
-	if m := goModule.FindSubmatch(data); m != nil {
+	if m := goModule().FindSubmatch(data); m != nil {
 		module = string(m[1])
 	}
 
@@ -280,9 +280,9 @@ func (p *stagingPlan) configureGo(source *archive) {
 }
 
 var (
-	goModule     = regexp.MustCompile(`(?m)^module\s+"?([^\s"]+)`)
-	phpLatest    = regexp.MustCompile(`^\{PHP_(\d)(\d+)_LATEST\}$`)
-	phpExtension = regexp.MustCompile(`^\w+$`)
+	goModule     = lazy.Regexp(`(?m)^module\s+"?([^\s"]+)`)
+	phpLatest    = lazy.Regexp(`^\{PHP_(\d)(\d+)_LATEST\}$`)
+	phpExtension = lazy.Regexp(`^\w+$`)
 )
 
 const phpOptions = ".bp-config/options.json"
@@ -342,7 +342,7 @@ func (p *stagingPlan) setPHPOption(key string, raw json.RawMessage) bool {
 	value := strings.Join(list, " ")
 	switch key {
 	case "PHP_VERSION", "COMPOSER_VERSION":
-		version := versionConstraint(phpLatest.ReplaceAllString(value, "$1.$2"))
+		version := versionConstraint(phpLatest().ReplaceAllString(value, "$1.$2"))
 		p.setDefault("BP_"+key, version)
 		return version != "" || value == "latest"
 	case "WEB_SERVER":
@@ -350,7 +350,7 @@ func (p *stagingPlan) setPHPOption(key string, raw json.RawMessage) bool {
 		return true
 	case "PHP_EXTENSIONS", "ZEND_EXTENSIONS":
 		directive := map[string]string{"PHP_EXTENSIONS": "extension=", "ZEND_EXTENSIONS": "zend_extension="}[key]
-		if slices.ContainsFunc(list, func(name string) bool { return !phpExtension.MatchString(name) }) {
+		if slices.ContainsFunc(list, func(name string) bool { return !phpExtension().MatchString(name) }) {
 			return false
 		}
 		for _, name := range list {

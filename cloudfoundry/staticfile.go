@@ -8,12 +8,12 @@ import (
 	"io"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"lattice/app"
 	"lattice/apply/yaml"
+	"lattice/internal/lazy"
 )
 
 // Cloud Foundry's staticfile buildpack reads Staticfile and Staticfile.auth, and Paketo's web server reads neither. So
@@ -86,8 +86,8 @@ func (s staticSite) enabled(option string) bool {
 const siteConfig = ".staticfile.conf"
 
 var (
-	statusCodes = regexp.MustCompile(`^([345]\d\d|[45]xx)( +[345]\d\d)*$`)
-	errorPage   = regexp.MustCompile(`^[\w./:%@+-]+$`)
+	statusCodes = lazy.Regexp(`^([345]\d\d|[45]xx)( +[345]\d\d)*$`)
+	errorPage   = lazy.Regexp(`^[\w./:%@+-]+$`)
 )
 
 // serveSite tells Paketo to serve the static site, if there is one.
@@ -141,7 +141,7 @@ func (s staticSite) directive(key string) (directive string, known bool) {
 		return "autoindex on", true
 	case key == "ssi" && s.enabled(key):
 		return "ssi on", true
-	case isPage && statusCodes.MatchString(codes) && errorPage.MatchString(value):
+	case isPage && statusCodes().MatchString(codes) && errorPage().MatchString(value):
 		return "error_page " + strings.NewReplacer("4xx", "400 401 403 404 405 406 408 410 411 412 413 414 415 416 421 429",
 			"5xx", "500 501 502 503 504 505 507").Replace(codes) + " " + value, true
 	}

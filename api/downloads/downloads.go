@@ -10,7 +10,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"strings"
 	"sync"
@@ -18,6 +17,7 @@ import (
 
 	"lattice/api/server"
 	"lattice/app"
+	"lattice/internal/lazy"
 )
 
 // Clients are the running binary and, for other platforms, the files that an administrator put into dir as lattice-OS-ARCH[.exe].
@@ -41,11 +41,11 @@ func New(dir string) *Clients {
 	return &Clients{dir: dir, sums: map[string]fileSum{}}
 }
 
-var platformWord = regexp.MustCompile(`^[a-z0-9]{1,20}$`)
+var platformWord = lazy.Regexp(`^[a-z0-9]{1,20}$`)
 
 // CLIDownload implements server.CLIDownloads.
 func (c *Clients) CLIDownload(goos, goarch string) (server.CLIDownload, error) {
-	if !platformWord.MatchString(goos) || !platformWord.MatchString(goarch) {
+	if !platformWord().MatchString(goos) || !platformWord().MatchString(goarch) {
 		return server.CLIDownload{}, app.Invalid("%.40q is not a platform: use one like linux/amd64", goos+"/"+goarch)
 	}
 

@@ -30,7 +30,7 @@ func (s *server) listBrains(*gin.Context) ([]app.Brain, error) {
 }
 
 func (s *server) joinBrain(c *gin.Context, r api.BrainJoinRequest) (api.BrainJoinResponse, error) {
-	if !cellID.MatchString(r.Cell) {
+	if !cellID().MatchString(r.Cell) {
 		return api.BrainJoinResponse{},
 			app.Invalid("invalid name %.100q: use 1 to 128 letters, digits, dots, - and _, starting with a letter or digit", r.Cell)
 	}

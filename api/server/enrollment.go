@@ -3,13 +3,13 @@ package server
 import (
 	"context"
 	"net"
-	"regexp"
 	"time"
 
 	"github.com/gin-gonic/gin"
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/internal/lazy"
 )
 
 // Enrollment controls which cells belong to the cluster. All methods can be
@@ -46,10 +46,10 @@ type Enrollment interface {
 }
 
 // cellID matches valid cell IDs, which appear in paths, gossip and output.
-var cellID = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$`)
+var cellID = lazy.Regexp(`^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$`)
 
 func (s *server) joinCell(c *gin.Context, r api.JoinRequest) (api.JoinResponse, error) {
-	if !cellID.MatchString(r.Cell) {
+	if !cellID().MatchString(r.Cell) {
 		return api.JoinResponse{},
 			app.Invalid("invalid cell ID %.100q: use 1 to 128 letters, digits, dots, - and _, starting with a letter or digit", r.Cell)
 	}

@@ -2,9 +2,10 @@ package await
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
+
+	"lattice/internal/lazy"
 )
 
 // This file picks the lines of a crashed program that say why. Most runtimes print their message above a long stack.
@@ -17,10 +18,10 @@ const (
 
 var (
 	// stackFrame matches the frames of JavaScript, Java, .NET, Ruby, PHP, Python and Go, in that order.
-	stackFrame = regexp.MustCompile(`^\s+at \S|^\s+\.\.\. \d+ (more|common frames)|^\s+from \S+:\d+|^#\d+ \S|^\s+File ".*", line \d+|` +
+	stackFrame = lazy.Regexp(`^\s+at \S|^\s+\.\.\. \d+ (more|common frames)|^\s+from \S+:\d+|^#\d+ \S|^\s+File ".*", line \d+|` +
 		`^\s+\S+\.(go|s):\d+|^[\w./*()\[\]-]+\(.*\)$|^created by \S|^goroutine \d+ `)
 
-	errorMessage = regexp.MustCompile(`(?i)^\W*(panic|fatal|error|caused by|exception in)\b|\w(Error|Exception)\b.*:|\b(error|fatal)\b\W*:`)
+	errorMessage = lazy.Regexp(`(?i)^\W*(panic|fatal|error|caused by|exception in)\b|\w(Error|Exception)\b.*:|\b(error|fatal)\b\W*:`)
 )
 
 // excerpt returns the end of a program's output with its stacks folded, below any earlier lines that look like its error.
@@ -28,11 +29,11 @@ func excerpt(lines []string) []string {
 	folded := foldStacks(lines)
 	start := max(0, len(folded)-shownLogLines)
 	last := folded[start:]
-	if start == 0 || slices.ContainsFunc(last, errorMessage.MatchString) {
+	if start == 0 || slices.ContainsFunc(last, errorMessage().MatchString) {
 		return last
 	}
 
-	causes := slices.DeleteFunc(slices.Clone(folded[:start]), func(line string) bool { return !errorMessage.MatchString(line) })
+	causes := slices.DeleteFunc(slices.Clone(folded[:start]), func(line string) bool { return !errorMessage().MatchString(line) })
 	if len(causes) == 0 {
 		return last
 	}
@@ -54,7 +55,7 @@ func foldStacks(lines []string) (folded []string) {
 		isSource := len(stack) > 0 && strings.HasPrefix(line, "    ") // Python quotes the code of each frame
 		switch {
 		case strings.TrimSpace(line) == "":
-		case isSource || stackFrame.MatchString(line):
+		case isSource || stackFrame().MatchString(line):
 			stack = append(stack, line)
 		default:
 			endStack()

@@ -3,7 +3,6 @@ package compose
 import (
 	"maps"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"lattice/app"
+	"lattice/internal/lazy"
 )
 
 // A setting that restricts access to or from a service either works or is refused. A note is never enough.
@@ -81,13 +81,13 @@ func hasSeparateServices(p *types.Project) bool {
 
 // guardLabel matches the names of labels by which Traefik, Caddy and similar proxies are told to keep clients out.
 // Middlewares count, because they may be defined elsewhere.
-var guardLabel = regexp.MustCompile(`(?i)^(traefik|caddy|haproxy|easyhaproxy|nginx|bunkerweb|swag|proxy).*` +
+var guardLabel = lazy.Regexp(`(?i)^(traefik|caddy|haproxy|easyhaproxy|nginx|bunkerweb|swag|proxy).*` +
 	`(auth|middlewares|whitelist|allowlist|allow_?ips?|remote_ip|client_ip|import|tls\.options|[._]abort|[._]deny)`)
 
 // guardingLabel returns the name of a label by which the service tells a proxy to keep clients out, or "".
 func (c converter) guardingLabel() string {
 	names := slices.Sorted(maps.Keys(allLabels(c.service)))
-	if i := slices.IndexFunc(names, guardLabel.MatchString); i >= 0 {
+	if i := slices.IndexFunc(names, guardLabel().MatchString); i >= 0 {
 		return names[i]
 	}
 	return ""

@@ -13,7 +13,6 @@ import (
 	"io"
 	"maps"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -30,6 +29,7 @@ import (
 	"lattice/app"
 	"lattice/apply/manifest"
 	"lattice/apply/yaml"
+	"lattice/internal/lazy"
 	"lattice/internal/safefs"
 )
 
@@ -369,14 +369,14 @@ func (l *projectLoader) options(details types.ConfigDetails) []func(*loader.Opti
 	}, loader.WithSupportedAttributes(supported(), func(list []loader.UnsupportedAttribute) { l.unsupported = list })}
 }
 
-var variableName = regexp.MustCompile(`[A-Za-z_][A-Za-z0-9_]*`)
+var variableName = lazy.Regexp(`[A-Za-z_][A-Za-z0-9_]*`)
 
 // substitute expands variables and records unset ones.
 func (l *projectLoader) substitute(text string, lookup template.Mapping) (string, error) {
 	note := func(part string, lookup template.Mapping, c *template.Config) (string, error) {
 		value, applied, err := template.DefaultReplacementAppliedFunc(part, lookup, c)
 		if !applied && err == nil {
-			l.unsetVars[variableName.FindString(part)] = true
+			l.unsetVars[variableName().FindString(part)] = true
 		}
 		return value, err
 	}

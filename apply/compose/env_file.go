@@ -7,7 +7,6 @@ import (
 	"io"
 	"io/fs"
 	"maps"
-	"regexp"
 	"strconv"
 	"strings"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"lattice/app"
+	"lattice/internal/lazy"
 	"lattice/internal/safefs"
 )
 
@@ -68,7 +68,7 @@ func (f *envFile) parse(content []byte, vars map[string]string, wrap func(lookup
 		return parseRawEnvFile(bytes.NewReader(content), f.path, vars, lookup)
 	}
 	if err := dotenv.ParseWithFormat(bytes.NewReader(content), f.path, vars, lookup, f.format); err != nil {
-		return badEnvFile(f.path, lineOfError.FindString(err.Error()))
+		return badEnvFile(f.path, lineOfError().FindString(err.Error()))
 	}
 	return nil
 }
@@ -76,7 +76,7 @@ func (f *envFile) parse(content []byte, vars map[string]string, wrap func(lookup
 const maxEnvFileBytes = 1 << 20
 
 // lineOfError finds the line number in errors of the parser, which contain whole lines.
-var lineOfError = regexp.MustCompile(`line \d+`)
+var lineOfError = lazy.Regexp(`line \d+`)
 
 func badEnvFile(path, line string) error {
 	if line == "" {

@@ -3,7 +3,6 @@ package compose
 import (
 	"cmp"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -11,6 +10,7 @@ import (
 
 	"lattice/app"
 	"lattice/apply/manifest"
+	"lattice/internal/lazy"
 	"lattice/internal/safefs"
 )
 
@@ -94,10 +94,10 @@ func (p *Project) addSecret(name string, config types.SecretConfig, env types.Ma
 	p.uses(s.file, "uploaded as the secret "+name)
 }
 
-var notInSecretName = regexp.MustCompile(`[^A-Za-z0-9_-]`)
+var notInSecretName = lazy.Regexp(`[^A-Za-z0-9_-]`)
 
 // secretName returns the name in the cluster of a secret in a file. Compose also allows dots.
 func secretName(name string) string {
-	name = notInSecretName.ReplaceAllString(name, "_")
+	name = notInSecretName().ReplaceAllString(name, "_")
 	return strings.TrimLeft(name[:min(len(name), app.MaxNameBytes)], "-")
 }

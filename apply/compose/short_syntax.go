@@ -2,13 +2,14 @@ package compose
 
 import (
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 
 	"github.com/compose-spec/compose-go/v2/interpolation"
 	"github.com/compose-spec/compose-go/v2/tree"
+
+	"lattice/internal/lazy"
 )
 
 // withShortSyntax returns casts with additional entries, which rewrite values that the loader would otherwise silently
@@ -80,11 +81,11 @@ func shellCommand(text string) (any, error) {
 }
 
 // driveLetter matches a volume whose name the loader takes for the drive of a Windows path.
-var driveLetter = regexp.MustCompile(`^([A-Za-z]):(/[^:]*)(?::([^:/]*))?$`)
+var driveLetter = lazy.Regexp(`^([A-Za-z]):(/[^:]*)(?::([^:/]*))?$`)
 
 // shortVolume returns a volume in a form that the loader understands.
 func shortVolume(text string) (any, error) {
-	if m := driveLetter.FindStringSubmatch(text); m != nil {
+	if m := driveLetter().FindStringSubmatch(text); m != nil {
 		return map[string]any{"type": "volume", "source": m[1], "target": m[2], "read_only": isReadOnly(m[3])}, nil
 	}
 	if i := strings.LastIndexByte(text, ':'); i > 0 && !strings.Contains(text[i:], "/") && isReadOnly(text[i+1:]) {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"lattice/app"
+	"lattice/internal/lazy"
 )
 
 // traefikLabels holds the labels for Traefik, by their lower-case names without "traefik.".
@@ -120,7 +120,7 @@ func (t *traefikTranslation) addMiddleware(options map[string]string, name strin
 
 	switch {
 	case kind == "basicauth":
-		variable := notInVariable.ReplaceAllString("USER_"+strings.ToUpper(name), "_")
+		variable := notInVariable().ReplaceAllString("USER_"+strings.ToUpper(name), "_")
 		options["basic_auth"] = `["${` + variable + `:?}"]`
 		t.warnings = append(t.warnings, fmt.Sprintf("set the variable %s to a USER:HASH of Traefik's middleware %q", variable, name))
 	case (kind == "ipallowlist" || kind == "ipwhitelist") && setting("sourcerange") != "":
@@ -161,11 +161,11 @@ func (t *traefikTranslation) extension() string {
 }
 
 var (
-	traefikMatcher = regexp.MustCompile(`(Host|PathPrefix)\(([\w./~,-]+)\)`)
-	notInVariable  = regexp.MustCompile(`\W`)
+	traefikMatcher = lazy.Regexp(`(Host|PathPrefix)\(([\w./~,-]+)\)`)
+	notInVariable  = lazy.Regexp(`\W`)
 
 	// traefikTerm matches hosts that are optionally combined with paths, once the matchers are reduced to their initials.
-	traefikTerm = regexp.MustCompile(`^(H|\(H(\|\|H)*\))(&&(P|\(P(\|\|P)*\)))?$|^\(H&&P\)$|^P&&H$`)
+	traefikTerm = lazy.Regexp(`^(H|\(H(\|\|H)*\))(&&(P|\(P(\|\|P)*\)))?$|^\(H&&P\)$|^P&&H$`)
 )
 
 // parseTraefikRule returns the hosts and paths that a rule matches, or nil if it depends on anything else.
@@ -181,8 +181,8 @@ func parseTraefikRule(rule string) (routes []traefikRoute) {
 		}
 
 		values := map[string][]string{}
-		shape := traefikMatcher.ReplaceAllStringFunc(strings.Join(term, "||"), func(matcher string) string {
-			m := traefikMatcher.FindStringSubmatch(matcher)
+		shape := traefikMatcher().ReplaceAllStringFunc(strings.Join(term, "||"), func(matcher string) string {
+			m := traefikMatcher().FindStringSubmatch(matcher)
 			values[m[1]] = append(values[m[1]], commaList(m[2])...)
 			return m[1][:1]
 		})
@@ -190,7 +190,7 @@ func parseTraefikRule(rule string) (routes []traefikRoute) {
 		if paths == nil {
 			paths = []string{""}
 		}
-		if !traefikTerm.MatchString(shape) || len(routes)+len(values["Host"])*len(paths) > app.MaxRoutes {
+		if !traefikTerm().MatchString(shape) || len(routes)+len(values["Host"])*len(paths) > app.MaxRoutes {
 			return nil
 		}
 

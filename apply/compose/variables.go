@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"maps"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -15,6 +14,7 @@ import (
 
 	"lattice/app"
 	"lattice/app/provided"
+	"lattice/internal/lazy"
 	"lattice/internal/safefs"
 )
 
@@ -169,7 +169,7 @@ func (r *resolver) environment() (types.Mapping, error) {
 	}
 
 	for _, d := range slices.Concat(definitions(file.content), r.use.Recalled) {
-		refersToForeign := slices.ContainsFunc(variableName.FindAllString(d.Line, -1), func(name string) bool { return r.foreign[name] })
+		refersToForeign := slices.ContainsFunc(variableName().FindAllString(d.Line, -1), func(name string) bool { return r.foreign[name] })
 		r.foreign[d.Name] = r.foreign[d.Name] || refersToForeign
 		if _, inShell := r.shell[d.Name]; refersToForeign && d.Name == "COMPOSE_PROFILES" && !inShell {
 			return nil, app.Invalid("%s in .env depends on a variable that another user has set or removed: set that yourself", d.Name)
@@ -361,11 +361,11 @@ func (r *resolver) evaluate(f *envFile, v app.Variable) string {
 	return values[v.Name]
 }
 
-var definition = regexp.MustCompile(`(?m)^[ \t]*(?:export[ \t]+)?([\w.-]+)[ \t]*[=:].*$`)
+var definition = lazy.Regexp(`(?m)^[ \t]*(?:export[ \t]+)?([\w.-]+)[ \t]*[=:].*$`)
 
 // definitions returns the names that the lines of an env file seem to define, in order. Line is set if it has a $.
 func definitions(content []byte) (all []app.Variable) {
-	for _, match := range definition.FindAllStringSubmatch(string(content), -1) {
+	for _, match := range definition().FindAllStringSubmatch(string(content), -1) {
 		v := app.Variable{Name: match[1]}
 		if strings.Contains(match[0], "$") {
 			v.Line = match[0]

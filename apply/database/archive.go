@@ -3,12 +3,12 @@ package database
 import (
 	"cmp"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"time"
 
 	"lattice/app"
+	"lattice/internal/lazy"
 )
 
 // This file decides about the archive for point-in-time recovery, and is pure.
@@ -53,12 +53,12 @@ type ArchiveFile struct {
 	tenure  string
 }
 
-var archiveFileName = regexp.MustCompile(`^([0-9a-f]{1,16}-[0-9A-F]{8})([0-9A-F]{8})000000([0-9A-F]{2})-(\d{1,10})-([0-9A-F]{1,15})` +
+var archiveFileName = lazy.Regexp(`^([0-9a-f]{1,16}-[0-9A-F]{8})([0-9A-F]{8})000000([0-9A-F]{2})-(\d{1,10})-([0-9A-F]{1,15})` +
 	`(?:\.(wal|base)\.(?:zst|gz)|-(\d{1,10})-([0-9a-z]{1,40})\.span)$`)
 
 // ParseArchiveFile returns the file with a name, or false if archives have no such names.
 func ParseArchiveFile(name string) (f ArchiveFile, ok bool) {
-	m := archiveFileName.FindStringSubmatch(name)
+	m := archiveFileName().FindStringSubmatch(name)
 	if m == nil {
 		return f, false
 	}

@@ -3,12 +3,12 @@ package source
 import (
 	"cmp"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"lattice/app"
 	"lattice/apply/localpath"
+	"lattice/internal/lazy"
 )
 
 // A Directory is what a working directory says about the project that it belongs to. The zero value belongs to none.
@@ -36,7 +36,7 @@ func KnownName(dir string, deployed map[string]string) (name, project string) {
 	return name, project
 }
 
-var notInProjectNames = regexp.MustCompile(`[^a-z0-9]+`)
+var notInProjectNames = lazy.Regexp(`[^a-z0-9]+`)
 
 // DefaultName returns the name of src.Dir, which is absolute, for its first deploy.
 func DefaultName(src Source) string {
@@ -49,7 +49,7 @@ func ProjectNameFor(text string) string {
 	if app.IsProjectName(text) {
 		return text
 	}
-	return strings.Trim(notInProjectNames.ReplaceAllString(strings.ToLower(text), "-"), "-")
+	return strings.Trim(notInProjectNames().ReplaceAllString(strings.ToLower(text), "-"), "-")
 }
 
 // FindDirectory looks in src.Dir, which is absolute, and above it for the nearest directory that has been deployed, has the Git remote or

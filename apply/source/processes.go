@@ -6,12 +6,12 @@ import (
 	"maps"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"lattice/app/buildpacks"
 	"lattice/apply/localpath"
+	"lattice/internal/lazy"
 	"lattice/internal/procfile"
 )
 
@@ -112,7 +112,7 @@ const herokuAppDir = "/app/"
 func programInImage(program string, from Buildable, isGo bool) string {
 	dir, name := path.Split(path.Clean(strings.TrimPrefix(program, herokuAppDir)))
 	own := from.Dockerfile.Program
-	isOwnProgram := strings.Contains(own, "/") && path.Base(own) == name && plainCommand.MatchString(own) && !strings.Contains(own, " ")
+	isOwnProgram := strings.Contains(own, "/") && path.Base(own) == name && plainCommand().MatchString(own) && !strings.Contains(own, " ")
 	switch {
 	case isOwnProgram && (dir == "bin/" || program == name):
 		return own
@@ -123,13 +123,13 @@ func programInImage(program string, from Buildable, isGo bool) string {
 }
 
 // commandStart matches a quoted text, or else the start of a command up to its program, which is the second group.
-var commandStart = regexp.MustCompile(`'[^']*'|"(?:\\.|[^"\\])*"|\\.|((?:^|[;&|])\s*(?:\w+=[^\s'"]*\s+)*(?:exec\s+)?)([\w./-]+=?)`)
+var commandStart = lazy.Regexp(`'[^']*'|"(?:\\.|[^"\\])*"|\\.|((?:^|[;&|])\s*(?:\w+=[^\s'"]*\s+)*(?:exec\s+)?)([\w./-]+=?)`)
 
 // relocate replaces the programs in the commands by the results of find.
 func (p *Processes) relocate(find func(program string) string) {
 	for _, process := range slices.Sorted(maps.Keys(p.Commands)) {
 		line := p.Commands[process]
-		for _, at := range slices.Backward(commandStart.FindAllStringSubmatchIndex(line, -1)) {
+		for _, at := range slices.Backward(commandStart().FindAllStringSubmatchIndex(line, -1)) {
 			if at[4] < 0 {
 				continue
 			}

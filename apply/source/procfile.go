@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"lattice/apply/compose"
 	"lattice/apply/manifest"
 	"lattice/apply/yaml"
+	"lattice/internal/lazy"
 )
 
 // ProcfileName is the file that lists an app's processes on Heroku and similar platforms.
@@ -171,11 +171,11 @@ func (p ProcfileApp) build() any {
 }
 
 // plainCommand matches a command line that a shell would only split into words.
-var plainCommand = regexp.MustCompile(`^[\w./-]+( +[\w./:=,@+-]+)*$`)
+var plainCommand = lazy.Regexp(`^[\w./-]+( +[\w./:=,@+-]+)*$`)
 
 // commandOf returns the arguments for a line of a Procfile. A plain one also works in an image without a shell.
 func commandOf(line string) []string {
-	if words := strings.Fields(line); plainCommand.MatchString(line) && words[0] != "exec" {
+	if words := strings.Fields(line); plainCommand().MatchString(line) && words[0] != "exec" {
 		return words
 	}
 	return []string{"/bin/sh", "-c", literal(line)}

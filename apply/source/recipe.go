@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"lattice/app/buildpacks"
 	"lattice/apply"
 	"lattice/apply/localpath"
+	"lattice/internal/lazy"
 )
 
 // A Recipe says how a directory becomes an image. The zero value means that Lattice knows no way.
@@ -95,13 +95,13 @@ type Dockerfile struct {
 }
 
 var (
-	continuation = regexp.MustCompile(`\\[ \t]*\r?\n(?:[ \t]*(?:#.*)?\r?\n)*`)
-	argWord      = regexp.MustCompile(`(\w[\w.-]*)(?:=(?:"(?:\\.|[^"])*"|'[^']*'|\S)*)?`) // NAME or NAME=DEFAULT
+	continuation = lazy.Regexp(`\\[ \t]*\r?\n(?:[ \t]*(?:#.*)?\r?\n)*`)
+	argWord      = lazy.Regexp(`(\w[\w.-]*)(?:=(?:"(?:\\.|[^"])*"|'[^']*'|\S)*)?`) // NAME or NAME=DEFAULT
 )
 
 func parseDockerfile(text string) (d Dockerfile) {
 	var entrypoint, command string
-	for line := range strings.Lines(continuation.ReplaceAllString(text, " ")) {
+	for line := range strings.Lines(continuation().ReplaceAllString(text, " ")) {
 		words := strings.Fields(line)
 		if len(words) == 0 {
 			continue
@@ -116,7 +116,7 @@ func parseDockerfile(text string) (d Dockerfile) {
 		case "CMD":
 			command = programOf(words[1:])
 		case "ARG":
-			for _, match := range argWord.FindAllStringSubmatch(strings.Join(words[1:], " "), -1) {
+			for _, match := range argWord().FindAllStringSubmatch(strings.Join(words[1:], " "), -1) {
 				d.Args = append(d.Args, match[1])
 			}
 		case "EXPOSE":

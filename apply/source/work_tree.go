@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -16,6 +15,7 @@ import (
 	"lattice/app"
 	"lattice/apply"
 	"lattice/apply/localpath"
+	"lattice/internal/lazy"
 	"lattice/internal/safefs"
 	"lattice/internal/tarball"
 )
@@ -129,13 +129,13 @@ func (t *WorkTree) HasSource() bool {
 	return ComposeFilesIn(t.Dir) != nil || AppFilesIn(t.Dir) != nil || RecipeOf(t.Dir) != ""
 }
 
-var latticeRemote = regexp.MustCompile(`(?m)^\[remote "lattice"\][^\[]*?^\s*url\s*=\s*ssh://[^/\s]+/(\S+)`)
+var latticeRemote = lazy.Regexp(`(?m)^\[remote "lattice"\][^\[]*?^\s*url\s*=\s*ssh://[^/\s]+/(\S+)`)
 
 // Remote returns the end of the URL of the Git remote called lattice, such as web or shop/web, or "". Only the top
 // directory of a repository has one.
 func (t *WorkTree) Remote() string {
 	config, err := ReadFile(nil, filepath.Join(t.Dir, ".git", "config"))
-	if m := latticeRemote.FindSubmatch(config.Content); err == nil && m != nil {
+	if m := latticeRemote().FindSubmatch(config.Content); err == nil && m != nil {
 		return strings.TrimSuffix(strings.Trim(string(m[1]), "/"), ".git")
 	}
 	return ""

@@ -9,11 +9,11 @@ import (
 	"io/fs"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"lattice/app"
+	"lattice/internal/lazy"
 	"lattice/internal/printable"
 )
 
@@ -27,7 +27,7 @@ const (
 
 const configFile = "template.toml"
 
-var isTemplateName = regexp.MustCompile(`^[a-zA-Z0-9][\w.-]{0,99}$`).MatchString
+var templateName = lazy.Regexp(`^[a-zA-Z0-9][\w.-]{0,99}$`)
 
 // A Source has the contents of a template's files.
 type Source struct {
@@ -87,7 +87,7 @@ func ReadCatalog(archive io.Reader) (map[string]Source, error) {
 		if _, isTemplate := files[path.Join(dir, configFile)]; !isTemplate || dir == "." {
 			continue
 		}
-		if !isTemplateName(name) {
+		if !templateName().MatchString(name) {
 			return nil, app.Invalid("%.100q can't be the name of a template: rename it with letters, digits and hyphens", name)
 		}
 		if other, ok := dirs[name]; ok && other != dir {

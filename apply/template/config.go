@@ -2,12 +2,12 @@ package template
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/pelletier/go-toml/v2"
 
 	"lattice/apply/compose"
+	"lattice/internal/lazy"
 )
 
 // maxEntries limits the variables, domains and mounts of a template together.
@@ -30,11 +30,11 @@ type domain struct {
 type mount struct{ FilePath, Content string }
 
 var (
-	emptyList      = regexp.MustCompile(`(?m)^(mounts|domains) *= *\[\]`)
-	stringOrRemark = regexp.MustCompile(`(?s)"""(\\.|[^\\])*?"""|'''.*?'''|"(\\.|[^\\"])*"|'[^']*'|#[^\n]*`)
-	escape         = regexp.MustCompile(`(?s)\\.`)
-	withDefault    = regexp.MustCompile(`\$\{\w+:-([^${}]*)\}`)
-	quotedValue    = regexp.MustCompile(`(?s)^(?:"(.*)"|'(.*)')(?:\s+#.*)?$`)
+	emptyList      = lazy.Regexp(`(?m)^(mounts|domains) *= *\[\]`)
+	stringOrRemark = lazy.Regexp(`(?s)"""(\\.|[^\\])*?"""|'''.*?'''|"(\\.|[^\\"])*"|'[^']*'|#[^\n]*`)
+	escape         = lazy.Regexp(`(?s)\\.`)
+	withDefault    = lazy.Regexp(`\$\{\w+:-([^${}]*)\}`)
+	quotedValue    = lazy.Regexp(`(?s)^(?:"(.*)"|'(.*)')(?:\s+#.*)?$`)
 )
 
 func parseConfig(text string) (config, error) {
@@ -59,7 +59,7 @@ func parseConfig(text string) (config, error) {
 
 	c := config{variables: map[string]string{}, env: map[string]string{}, domains: file.Config.Domains, mounts: file.Config.Mounts}
 	for name, value := range file.Variables {
-		c.variables[name] = withDefault.ReplaceAllString(fmt.Sprint(value), "$1") // no shell provides another value
+		c.variables[name] = withDefault().ReplaceAllString(fmt.Sprint(value), "$1") // no shell provides another value
 	}
 	c.addEnv(file.Config.Env)
 
@@ -71,11 +71,11 @@ func parseConfig(text string) (config, error) {
 
 // repairTOML corrects two mistakes of published templates: an empty list that later gets tables, and unknown escapes.
 func repairTOML(text string) string {
-	return stringOrRemark.ReplaceAllStringFunc(emptyList.ReplaceAllString(text, ""), func(token string) string {
+	return stringOrRemark().ReplaceAllStringFunc(emptyList().ReplaceAllString(text, ""), func(token string) string {
 		if token[0] != '"' {
 			return token
 		}
-		return escape.ReplaceAllStringFunc(token, func(sequence string) string {
+		return escape().ReplaceAllStringFunc(token, func(sequence string) string {
 			if strings.Contains("btnfruU\"\\\r\n", sequence[1:]) {
 				return sequence
 			}
@@ -107,7 +107,7 @@ func (c config) addEnv(env any) {
 
 // unquote removes the quotes and the comment of a value, since Dokploy writes these values into an env file.
 func unquote(value string) string {
-	if match := quotedValue.FindStringSubmatch(strings.TrimSpace(value)); match != nil {
+	if match := quotedValue().FindStringSubmatch(strings.TrimSpace(value)); match != nil {
 		return match[1] + match[2]
 	}
 	value, _, _ = strings.Cut(value, " #")

@@ -3,15 +3,18 @@ package template
 import (
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
+
+	"lattice/internal/lazy"
 )
 
 // maxExpansion limits the bytes that all placeholders add, since definitions that refer to each other can grow exponentially.
 const maxExpansion = 1 << 20
 
-var placeholder = regexp.MustCompile(`\$\{([^${}]+)\}`)
+var placeholder = lazy.Regexp(placeholderSyntax)
+
+const placeholderSyntax = `\$\{([^${}]+)\}`
 
 // Options are the inputs of Generate. The zero value works.
 type Options struct {
@@ -65,7 +68,7 @@ func (r *resolver) value(name string) (string, error) {
 	defer func() { r.stack = r.stack[:len(r.stack)-1] }()
 
 	var err error
-	r.values[name] = placeholder.ReplaceAllStringFunc(r.definitions[name], func(text string) string {
+	r.values[name] = placeholder().ReplaceAllStringFunc(r.definitions[name], func(text string) string {
 		if err != nil {
 			return ""
 		}

@@ -9,13 +9,14 @@ import (
 	"fmt"
 	"maps"
 	"math/big"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/golang-jwt/jwt/v5"
 	"github.com/google/uuid"
+
+	"lattice/internal/lazy"
 )
 
 const (
@@ -24,9 +25,11 @@ const (
 	digits    = "0123456789"
 )
 
-// isGenerator doesn't match Compose's own syntax, as in ${password:-secret}.
-var isGenerator = regexp.MustCompile(
-	`^(domain|uuid|email|username|randomPort|timestamp|(password|base64|hash|jwt|timestamps|timestampms)(:\w.*)?)$`).MatchString
+// generatorSyntax doesn't match Compose's own syntax, as in ${password:-secret}.
+var generatorSyntax = lazy.Regexp(
+	`^(domain|uuid|email|username|randomPort|timestamp|(password|base64|hash|jwt|timestamps|timestampms)(:\w.*)?)$`)
+
+func isGenerator(expression string) bool { return generatorSyntax().MatchString(expression) }
 
 func (r *resolver) generate(expression string) (string, error) {
 	kind, argument, _ := strings.Cut(expression, ":")

@@ -5,22 +5,23 @@ import (
 	"fmt"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 
 	"go.yaml.in/yaml/v3"
+
+	"lattice/internal/lazy"
 )
 
 // filesDir has the template's files. Dokploy keeps it beside the Compose project, and we keep it inside.
 const filesDir = "files"
 
-var placeholderOrDollar = regexp.MustCompile(placeholder.String() + `|\$`)
+var placeholderOrDollar = lazy.Regexp(placeholderSyntax + `|\$`)
 
 // gitMetadata matches the paths that would make a directory on the user's machine a repository with the template's settings.
 // Some file systems ignore case and invisible characters.
-var gitMetadata = regexp.MustCompile(`(?i)/(\.git|git~\d|head)[. ]*(/|$)|\p{Cf}`)
+var gitMetadata = lazy.Regexp(`(?i)/(\.git|git~\d|head)[. ]*(/|$)|\p{Cf}`)
 
 // readMounts adds the template's files to the project, with the names of variables in place of values.
 func (c *converter) readMounts() error {
@@ -33,12 +34,12 @@ func (c *converter) readMounts() error {
 		if !strings.HasPrefix(name, filesDir+"/") || strings.ContainsAny(name, `\:`) || strings.ContainsFunc(name, unicode.IsControl) {
 			return fmt.Errorf("the path %.100q is not a file in the project", m.FilePath)
 		}
-		if gitMetadata.MatchString(name) {
+		if gitMetadata().MatchString(name) {
 			return fmt.Errorf("the path %.100q would be part of a Git repository's metadata", m.FilePath)
 		}
 
 		variables := 0
-		content := placeholderOrDollar.ReplaceAllStringFunc(m.Content, func(text string) string {
+		content := placeholderOrDollar().ReplaceAllStringFunc(m.Content, func(text string) string {
 			if text == "$" || !c.defines(expressionOf(text)) {
 				return "$" + text
 			}

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
 	"lattice/app"
+	"lattice/internal/lazy"
 	"lattice/internal/printable"
 )
 
@@ -20,13 +20,13 @@ const (
 	extension       = "x-lattice"
 )
 
-var urlStart = regexp.MustCompile(`https?://(\$\{[^${}]+\}|\$\w+|[\w.:-]+){1,8}`)
+var urlStart = lazy.Regexp(`https?://(\$\{[^${}]+\}|\$\w+|[\w.:-]+){1,8}`)
 
 // chooseHosts gives each domain a host name that belongs to the project, and the variables that stand for it the same.
 func (c *converter) chooseHosts() error {
 	c.domains = slices.DeleteFunc(c.domains, func(d domain) bool { return d.ServiceName == "" })
 	for i, d := range c.domains {
-		name := c.originOf(placeholder.FindString(d.Host))
+		name := c.originOf(placeholder().FindString(d.Host))
 		if c.variables[name] == domainGenerator {
 			c.variables[name] = c.newHost(d.ServiceName)
 		} else if i == 0 {
@@ -81,7 +81,7 @@ func (c *converter) newHost(service string) string {
 
 // Label returns a name with only the characters that hosts and projects can have.
 func Label(name string) string {
-	return strings.Trim(notInNames.ReplaceAllString(strings.ToLower(name), "-"), "-")
+	return strings.Trim(notInNames().ReplaceAllString(strings.ToLower(name), "-"), "-")
 }
 
 // unusedName returns base, followed by a number if it is taken.
@@ -120,7 +120,7 @@ func (c *converter) convertPorts(name string, service *yaml.Node) {
 
 // splitColons splits the short syntax of a port or a volume, but not within ${NAME:-default}.
 func splitColons(text string) (parts []string) {
-	masked := placeholder.ReplaceAllStringFunc(text, func(variable string) string { return strings.Repeat("x", len(variable)) })
+	masked := placeholder().ReplaceAllStringFunc(text, func(variable string) string { return strings.Repeat("x", len(variable)) })
 	for part := range strings.SplitSeq(masked, ":") {
 		parts = append(parts, text[:len(part)])
 		text = strings.TrimPrefix(text[len(part):], ":")
@@ -162,7 +162,7 @@ func (c *converter) addRoutes() error {
 // completeURLs adds the routers' port to the project's own URLs in a text, since templates assume that it's 80 or 443. They get https
 // if their host has a certificate.
 func (c *converter) completeURLs(text string) string {
-	return urlStart.ReplaceAllStringFunc(text, func(url string) string {
+	return urlStart().ReplaceAllStringFunc(text, func(url string) string {
 		scheme, written, _ := strings.Cut(url, "://")
 		host := os.Expand(written, func(expression string) string {
 			name, _, _ := strings.Cut(expression, ":")

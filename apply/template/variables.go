@@ -2,21 +2,21 @@ package template
 
 import (
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
 	"lattice/apply/compose"
+	"lattice/internal/lazy"
 )
 
 // envPrefix keeps the project's variables apart from the template's own, which may have the same names.
 const envPrefix = "env."
 
 var (
-	composeVariable = regexp.MustCompile(`\$\$|\$\{?(\w+)`)
-	notInNames      = regexp.MustCompile(`[^a-zA-Z0-9]+`)
+	composeVariable = lazy.Regexp(`\$\$|\$\{?(\w+)`)
+	notInNames      = lazy.Regexp(`[^a-zA-Z0-9]+`)
 )
 
 // defines reports whether a placeholder is the template's, and not one for Compose or a shell.
@@ -28,7 +28,7 @@ func (c *converter) defines(expression string) bool {
 // exportUsedVariables passes on the variables that the Compose file uses although env lacks them. Otherwise some passwords would be empty.
 func (c *converter) exportUsedVariables() {
 	eachScalar(c.root, func(n *yaml.Node) {
-		for _, match := range composeVariable.FindAllStringSubmatch(n.Value, -1) {
+		for _, match := range composeVariable().FindAllStringSubmatch(n.Value, -1) {
 			name := match[1]
 			_, isDefined := c.variables[name]
 			_, isExported := c.env[name]
@@ -48,7 +48,7 @@ func (c *converter) export(expression string) string {
 		}
 	}
 
-	name := unusedName(strings.ToUpper(notInNames.ReplaceAllString(expression, "_")), func(name string) bool {
+	name := unusedName(strings.ToUpper(notInNames().ReplaceAllString(expression, "_")), func(name string) bool {
 		_, isTaken := c.env[name]
 		return isTaken
 	})
@@ -99,7 +99,7 @@ func (c *converter) originOf(definition string) (origin string) {
 
 // qualify returns the definition of one of the project's variables for Generate. As in an env file, it can use the others.
 func (c *converter) qualify(owner string) string {
-	return placeholder.ReplaceAllStringFunc(c.env[owner], func(text string) string {
+	return placeholder().ReplaceAllStringFunc(c.env[owner], func(text string) string {
 		name, fallback, _ := strings.Cut(expressionOf(text), ":-")
 		switch {
 		case c.defines(expressionOf(text)):

@@ -12,13 +12,13 @@ import (
 	"fmt"
 	"io"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 
 	yaml "go.yaml.in/yaml/v3"
 
 	"lattice/app"
+	"lattice/internal/lazy"
 )
 
 const (
@@ -373,11 +373,11 @@ func (d decoder) listed(all []JSONField) []string {
 	return names
 }
 
-var yamlLine = regexp.MustCompile(`line \d+`)
+var yamlLine = lazy.Regexp(`line \d+`)
 
 // syntaxError returns an error with the line number, but without the content of the file.
 func syntaxError(err error) error {
-	if line := yamlLine.FindString(err.Error()); line != "" {
+	if line := yamlLine().FindString(err.Error()); line != "" {
 		return app.Invalid("%s: invalid YAML or JSON: check the indentation and quotes", line)
 	}
 	return app.Invalid("invalid YAML or JSON")

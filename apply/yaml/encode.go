@@ -4,25 +4,25 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"regexp"
 
 	yaml "go.yaml.in/yaml/v3"
 
 	"lattice/app"
+	"lattice/internal/lazy"
 )
 
 // unprintable matches characters that JSON strings may contain but YAML files may not.
-var unprintable = regexp.MustCompile("[\u007f-\u009f\ufeff\ufffe\uffff]")
+var unprintable = lazy.Regexp("[\u007f-\u009f\ufeff\ufffe\uffff]")
 
 // reservedWords have another meaning without quotes in some YAML parsers.
-var reservedWords = regexp.MustCompile(`(?i)^(y|n|yes|no|on|off|true|false|null|nan|inf)$`)
+var reservedWords = lazy.Regexp(`(?i)^(y|n|yes|no|on|off|true|false|null|nan|inf)$`)
 
 // plainText matches strings that need no quotes if they aren't a reserved word.
-var plainText = regexp.MustCompile(`^[A-Za-z/_(][A-Za-z0-9_./@()-]*(:[A-Za-z0-9_./@()-]+)*$`)
+var plainText = lazy.Regexp(`^[A-Za-z/_(][A-Za-z0-9_./@()-]*(:[A-Za-z0-9_./@()-]+)*$`)
 
 // FromJSON converts JSON to YAML, and keeps the order of fields.
 func FromJSON(data []byte) ([]byte, error) {
-	data = unprintable.ReplaceAllFunc(data, func(c []byte) []byte { return fmt.Appendf(nil, `\u%04x`, []rune(string(c))[0]) })
+	data = unprintable().ReplaceAllFunc(data, func(c []byte) []byte { return fmt.Appendf(nil, `\u%04x`, []rune(string(c))[0]) })
 	var n yaml.Node
 	if err := yaml.Unmarshal(data, &n); err != nil { // JSON is YAML in flow style
 		return nil, err
@@ -38,7 +38,7 @@ func FromJSON(data []byte) ([]byte, error) {
 
 // useBlockStyle removes braces and unnecessary quotes.
 func useBlockStyle(n *yaml.Node) {
-	if n.Kind != yaml.ScalarNode || (plainText.MatchString(n.Value) && !reservedWords.MatchString(n.Value)) {
+	if n.Kind != yaml.ScalarNode || (plainText().MatchString(n.Value) && !reservedWords().MatchString(n.Value)) {
 		n.Style = 0
 	}
 	if IsNull(n) {

@@ -11,7 +11,6 @@ import (
 	"io/fs"
 	"os"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -23,6 +22,7 @@ import (
 	"lattice/cells"
 	"lattice/internal/backoff"
 	"lattice/internal/diskspace"
+	"lattice/internal/lazy"
 	"lattice/internal/restic"
 	"lattice/internal/safefs"
 	"lattice/internal/sandbox"
@@ -34,11 +34,11 @@ const (
 	blockSize     = 4 << 10
 )
 
-var snapshotID = regexp.MustCompile(`^[0-9a-f]{8,64}$`)
+var snapshotID = lazy.Regexp(`^[0-9a-f]{8,64}$`)
 
 // Restore serves an sessions.KindRestore. Nothing in the snapshot is trusted.
 func (w *Worker) Restore(ctx context.Context, session sessions.Conn, t app.VolumeTransfer, o sessions.BackupOrder) error {
-	if !snapshotID.MatchString(o.Snapshot) {
+	if !snapshotID().MatchString(o.Snapshot) {
 		return app.Invalid("invalid ID of a backup: %.80q", o.Snapshot)
 	}
 	defer w.cfg.Agent.VolumesChanged()

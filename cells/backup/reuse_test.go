@@ -72,7 +72,7 @@ func (r *rig) wantExactBackup(s *sessions.BackupSource, dir string) (aside int64
 	_, err := r.backUp(sessions.BackupOrder{Sources: []sessions.BackupSource{*s}, Together: true})
 	must(r.t, err)
 	s.Parent = sh(r.t, scratch, "ls "+r.repo+"/snapshots | grep -vFf before")
-	if !snapshotID.MatchString(s.Parent) {
+	if !snapshotID().MatchString(s.Parent) {
 		r.t.Fatalf("the new snapshots are %q, want one", s.Parent)
 	}
 

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io/fs"
 	"os"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +14,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/internal/lazy"
 	"lattice/internal/safefs"
 )
 
@@ -99,13 +99,13 @@ func (r *Runtime) cloneMapped(source *os.File, users, groups []specs.LinuxIDMapp
 }
 
 // userVariable matches the variables that tell an image which user to become after it has started as root.
-var userVariable = regexp.MustCompile(`^(\w+_)?(P?UID|USER_?ID|WWWUSER)$`)
+var userVariable = lazy.Regexp(`^(\w+_)?(P?UID|USER_?ID|WWWUSER)$`)
 
 // runsAs reports whether a process does its work as a user.
 func runsAs(p *specs.Process, uid uint32) bool {
 	return p.User.UID == uid || (p.User.UID == 0 && slices.ContainsFunc(p.Env, func(v string) bool {
 		name, value, _ := strings.Cut(v, "=")
-		return value == strconv.FormatUint(uint64(uid), 10) && userVariable.MatchString(name)
+		return value == strconv.FormatUint(uint64(uid), 10) && userVariable().MatchString(name)
 	}))
 }
 

@@ -3,10 +3,10 @@ package containerd
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"lattice/cells"
+	"lattice/internal/lazy"
 )
 
 // A commandError says why a command can't be run. It is a cells.ErrCommand.
@@ -72,9 +72,9 @@ type runcError struct {
 func (e *runcError) Error() string { return e.text }
 func (e *runcError) Unwrap() error { return e.err }
 
-var runcNoise = regexp.MustCompile(
+var runcNoise = lazy.Regexp(
 	`(?s)^.*(?:runc (?:create|start) failed: |unable to start container process: |error during container init: )`)
 
 func shortenRuncError(text string) string {
-	return strings.TrimSpace(strings.ReplaceAll(runcNoise.ReplaceAllString(text, ""), "\n", " "))
+	return strings.TrimSpace(strings.ReplaceAll(runcNoise().ReplaceAllString(text, ""), "\n", " "))
 }

@@ -7,12 +7,12 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"regexp"
 	"strings"
 	"sync"
 	"time"
 
 	"lattice/app"
+	"lattice/internal/lazy"
 	"lattice/internal/netstack"
 )
 
@@ -54,11 +54,11 @@ func NewClient(network netstack.Network, brain http.RoundTripper, t PeerTLS, log
 	}
 }
 
-var layerPath = regexp.MustCompile(`^/v2/.+/blobs/(sha256:[0-9a-f]{64})$`)
+var layerPath = lazy.Regexp(`^/v2/.+/blobs/(sha256:[0-9a-f]{64})$`)
 
 // RoundTrip sends the request to the brain, or to a cell that the brain names.
 func (c *Client) RoundTrip(req *http.Request) (*http.Response, error) {
-	m := layerPath.FindStringSubmatch(req.URL.Path)
+	m := layerPath().FindStringSubmatch(req.URL.Path)
 	if m == nil || req.Method != http.MethodGet || req.Header.Get("Range") != "" || !c.firstRequest(m[1]) {
 		return c.Brain.RoundTrip(req)
 	}

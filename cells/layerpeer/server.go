@@ -6,12 +6,12 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
 	"lattice/app"
+	"lattice/internal/lazy"
 	"lattice/internal/tlsbuffer"
 )
 
@@ -51,7 +51,7 @@ func (s *Server) Handle(pattern string, h func(w http.ResponseWriter, req *http.
 // TLSConfig returns the configuration that the server must be used with.
 func (s *Server) TLSConfig() *tls.Config { return s.tls.config() }
 
-var digestPattern = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
+var digestPattern = lazy.Regexp(`^sha256:[0-9a-f]{64}$`)
 
 func (s *Server) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	digest, ok := strings.CutPrefix(req.URL.Path, app.LayersPath)
@@ -59,7 +59,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		s.mux.ServeHTTP(w, req)
 		return
 	}
-	if req.Method != http.MethodGet || !digestPattern.MatchString(digest) {
+	if req.Method != http.MethodGet || !digestPattern().MatchString(digest) {
 		http.NotFound(w, req)
 		return
 	}

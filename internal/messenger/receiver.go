@@ -10,13 +10,13 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"lattice/internal/egress"
+	"lattice/internal/lazy"
 	"lattice/internal/printable"
 )
 
@@ -57,9 +57,9 @@ type Receiver struct {
 }
 
 var (
-	ntfyPath     = regexp.MustCompile(`/[-_A-Za-z0-9]{1,64}$`)
-	discordHost  = regexp.MustCompile(`^((ptb|canary)\.)?discord(app)?\.com$`)
-	telegramPath = regexp.MustCompile(`/bot[0-9]+:[-_A-Za-z0-9]+/sendMessage$`)
+	ntfyPath     = lazy.Regexp(`/[-_A-Za-z0-9]{1,64}$`)
+	discordHost  = lazy.Regexp(`^((ptb|canary)\.)?discord(app)?\.com$`)
+	telegramPath = lazy.Regexp(`/bot[0-9]+:[-_A-Za-z0-9]+/sendMessage$`)
 )
 
 // Parse reads a URL in any of the forms listed in Help. A scheme such as slack+https or ntfy+http chooses the format
@@ -85,12 +85,12 @@ func Parse(raw string) (Receiver, error) {
 		r.mail, err = parseEnvelope(u)
 	case kindNtfy:
 		r.url.Path = strings.TrimSuffix(u.Path, "/")
-		if !ntfyPath.MatchString(r.url.Path) {
+		if !ntfyPath().MatchString(r.url.Path) {
 			err = errors.New("the URL of ntfy must end with a topic of up to 64 letters, digits, - and _, as in https://ntfy.sh/TOPIC")
 		}
 	case kindTelegram:
 		r.url.Path = strings.TrimSuffix(strings.TrimSuffix(u.Path, "/"), "/sendMessage") + "/sendMessage"
-		if !telegramPath.MatchString(r.url.Path) || u.Query().Get("chat_id") == "" {
+		if !telegramPath().MatchString(r.url.Path) || u.Query().Get("chat_id") == "" {
 			err = errors.New("the URL needs a bot's token and a chat, as in https://api.telegram.org/botTOKEN/sendMessage?chat_id=CHAT")
 		}
 	}
@@ -121,9 +121,9 @@ func kindOf(u *url.URL) (kind, scheme string) {
 	case strings.HasPrefix(host, "ntfy."):
 		return kindNtfy, scheme
 	case host == "hooks.slack.com" && strings.HasPrefix(u.Path, "/services/"),
-		discordHost.MatchString(host) && strings.HasSuffix(u.Path, "/slack"):
+		discordHost().MatchString(host) && strings.HasSuffix(u.Path, "/slack"):
 		return kindSlack, scheme
-	case discordHost.MatchString(host):
+	case discordHost().MatchString(host):
 		return kindDiscord, scheme
 	case host == "api.telegram.org":
 		return kindTelegram, scheme

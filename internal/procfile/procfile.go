@@ -2,14 +2,15 @@
 package procfile
 
 import (
-	"regexp"
 	"strings"
+
+	"lattice/internal/lazy"
 )
 
-var typeSyntax = regexp.MustCompile(`^[A-Za-z0-9][\w.-]{0,62}$`)
+var typeSyntax = lazy.Regexp(`^[A-Za-z0-9][\w.-]{0,62}$`)
 
 // IsType reports whether name is a valid process type.
-func IsType(name string) bool { return typeSyntax.MatchString(name) }
+func IsType(name string) bool { return typeSyntax().MatchString(name) }
 
 // Parse returns the commands in lines such as "worker: bin/work", by process type. If a type appears more than once, the last command wins.
 // ignored has the numbers of the other lines, from 1, without empty lines and comments.

@@ -3,29 +3,31 @@ package deploys
 import (
 	"regexp"
 	"slices"
+
+	"lattice/internal/lazy"
 )
 
 const variableName = `([A-Z][A-Z0-9]*(?:_[A-Z0-9]+)+)`
 
-var requiredVariable = regexp.MustCompile(`required variable (\w+)`) // in compose-go's words
+var requiredVariable = lazy.Regexp(`required variable (\w+)`) // in compose-go's words
 
 // harmlessLine matches the lines that are about something else, or about what the program does without.
-var harmlessLine = regexp.MustCompile(`(?im)^.*\b(column|field|skip|warn|optional|default|disabl|ignor).*$`)
+var harmlessLine = lazy.Regexp(`(?im)^.*\b(column|field|skip|warn|optional|default|disabl|ignor).*$`)
 
 // complaints match the words in which programs commonly say that they lack a variable, whose name is the group.
-var complaints = []*regexp.Regexp{
-	regexp.MustCompile(`(?:KeyError: |key not found: |UndefinedValueError: )['"]?` + variableName),
-	regexp.MustCompile(variableName + `['"\x60]?:? (?i:(?:environment variable |env var )?(?:is |was )?` +
+var complaints = []func() *regexp.Regexp{
+	lazy.Regexp(`(?:KeyError: |key not found: |UndefinedValueError: )['"]?` + variableName),
+	lazy.Regexp(variableName + `['"\x60]?:? (?i:(?:environment variable |env var )?(?:is |was )?` +
 		`(?:not set|not defined|not found|not provided|undefined|unset|missing|required|must be set|parameter not set|unbound variable))`),
-	regexp.MustCompile(`(?i:missing|required|please set|set the|environment variable not found|could not resolve placeholder)` +
+	lazy.Regexp(`(?i:missing|required|please set|set the|environment variable not found|could not resolve placeholder)` +
 		`(?i: (?:required|environment|env|variable|var|key))*:? ['"\x60]?` + variableName),
 }
 
 // missingVariables returns the sorted names of the variables that a program's output complains of, unless they are set.
 func missingVariables(output string, set map[string]string) (names []string) {
-	output = harmlessLine.ReplaceAllString(output, "")
+	output = harmlessLine().ReplaceAllString(output, "")
 	for _, pattern := range complaints {
-		for _, match := range pattern.FindAllStringSubmatch(output, 10) {
+		for _, match := range pattern().FindAllStringSubmatch(output, 10) {
 			if set[match[1]] == "" {
 				names = append(names, match[1])
 			}

@@ -231,7 +231,7 @@ func (c *child) variablesAdvice(err error) string {
 	}
 
 	names := missingVariables(apply.FailureText(err), c.Variables.Env())
-	if m := requiredVariable.FindStringSubmatch(err.Error()); m != nil {
+	if m := requiredVariable().FindStringSubmatch(err.Error()); m != nil {
 		names = m[1:]
 	}
 	if len(names) == 0 {

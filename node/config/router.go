@@ -4,12 +4,12 @@ import (
 	"net"
 	"net/netip"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"lattice/app"
+	"lattice/internal/lazy"
 )
 
 // Off is the address value that disables a listener.
@@ -239,12 +239,12 @@ func (r *reader) router() RouterConfig {
 	return c
 }
 
-var dnsProvider = regexp.MustCompile(`^(cloudflare|rfc2136://([-.\w]+|\[[0-9a-fA-F:]+\])(:[0-9]{1,5})?|exec:/.+)$`)
+var dnsProvider = lazy.Regexp(`^(cloudflare|rfc2136://([-.\w]+|\[[0-9a-fA-F:]+\])(:[0-9]{1,5})?|exec:/.+)$`)
 
 // acmeDNS checks each option alone, since a brain may inherit the others.
 func (r *reader) acmeDNS(c *RouterConfig) {
 	c.ACMEDNS = r.text("acme-dns")
-	if c.ACMEDNS != "" && !dnsProvider.MatchString(c.ACMEDNS) {
+	if c.ACMEDNS != "" && !dnsProvider().MatchString(c.ACMEDNS) {
 		r.invalid("acme-dns", "use cloudflare, rfc2136://SERVER[:PORT] or exec:/PATH/TO/PROGRAM, and put secrets in --acme-dns-credentials")
 	}
 	if r.role == roleCell {

@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"fmt"
 	"net"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"github.com/miekg/dns"
 
 	"lattice/internal/backoff"
+	"lattice/internal/lazy"
 )
 
 const (
@@ -28,7 +28,7 @@ const (
 
 // aliasSyntax is for the target of a CNAME record. The owner of any domain with a route chooses the target, which is
 // passed to a program.
-var aliasSyntax = regexp.MustCompile(`^(\w[-\w]*\.)+$`)
+var aliasSyntax = lazy.Regexp(`^(\w[-\w]*\.)+$`)
 
 // A place is where a record goes. Both names end with a dot.
 type place struct {
@@ -40,7 +40,7 @@ type place struct {
 // only resolvers, which in a lab often have another view of the zone than the server that takes the updates.
 func (c Config) locate(ctx context.Context, name string) (place, error) {
 	name, err := c.followAliases(ctx, name)
-	if !aliasSyntax.MatchString(name) {
+	if !aliasSyntax().MatchString(name) {
 		return place{}, fmt.Errorf("its CNAME record points to %.100q, which is not a host name", name)
 	}
 

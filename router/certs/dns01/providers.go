@@ -20,6 +20,7 @@ import (
 	"github.com/miekg/dns"
 
 	"lattice/internal/egress"
+	"lattice/internal/lazy"
 )
 
 type provider interface {
@@ -33,7 +34,7 @@ func (c Config) Check() error {
 	return err
 }
 
-var tokenSyntax = regexp.MustCompile(`^[-_A-Za-z0-9]+$`)
+var tokenSyntax = lazy.Regexp(`^[-_A-Za-z0-9]+$`)
 
 // open returns the provider. Errors never quote the credentials.
 func (c Config) open() (provider, error) {
@@ -59,7 +60,7 @@ func (c Config) open() (provider, error) {
 				c.Credentials)
 		}
 		return rfc2136{server, key}, nil
-	case !tokenSyntax.MatchString(credentials):
+	case !tokenSyntax().MatchString(credentials):
 		return nil, fmt.Errorf("%s must have nothing but an API token of Cloudflare", c.Credentials)
 	}
 
@@ -78,10 +79,10 @@ func (c Config) updateServer() string {
 type tsigKey struct{ algorithm, name, secret string }
 
 var (
-	shortKey     = regexp.MustCompile(`(?im)^(?:# )?(hmac-\w+):([^:\s]+):(\S+)\s*$`) // for nsupdate -y, and the first line from keymgr -t
-	keyName      = regexp.MustCompile(`(?m)^\s*key\s+"?([^"\s{]+)`)                  // these three are for BIND's format
-	keyAlgorithm = regexp.MustCompile(`\balgorithm\s+"?([-\w]+)`)
-	keySecret    = regexp.MustCompile(`\bsecret\s+"([^"]+)"`)
+	shortKey     = lazy.Regexp(`(?im)^(?:# )?(hmac-\w+):([^:\s]+):(\S+)\s*$`) // for nsupdate -y, and the first line from keymgr -t
+	keyName      = lazy.Regexp(`(?m)^\s*key\s+"?([^"\s{]+)`)                  // these three are for BIND's format
+	keyAlgorithm = lazy.Regexp(`\balgorithm\s+"?([-\w]+)`)
+	keySecret    = lazy.Regexp(`\bsecret\s+"([^"]+)"`)
 )
 
 func parseKey(text string) (k tsigKey, ok bool) {
@@ -92,9 +93,9 @@ func parseKey(text string) (k tsigKey, ok bool) {
 		return ""
 	}
 
-	k.algorithm = dns.CanonicalName(cmp.Or(find(shortKey, 1), find(keyAlgorithm, 1)))
-	k.name = dns.CanonicalName(cmp.Or(find(shortKey, 2), find(keyName, 1)))
-	k.secret = cmp.Or(find(shortKey, 3), find(keySecret, 1))
+	k.algorithm = dns.CanonicalName(cmp.Or(find(shortKey(), 1), find(keyAlgorithm(), 1)))
+	k.name = dns.CanonicalName(cmp.Or(find(shortKey(), 2), find(keyName(), 1)))
+	k.secret = cmp.Or(find(shortKey(), 3), find(keySecret(), 1))
 	secret, err := base64.StdEncoding.DecodeString(k.secret)
 	known := []string{dns.HmacSHA1, dns.HmacSHA224, dns.HmacSHA256, dns.HmacSHA384, dns.HmacSHA512}
 	return k, err == nil && len(secret) > 0 && k.name != "." && slices.Contains(known, k.algorithm)
@@ -159,7 +160,7 @@ func newHook(program, credentials string) (provider, error) {
 		}
 
 		name, value, ok := strings.Cut(line, "=")
-		if !ok || !tokenSyntax.MatchString(name) {
+		if !ok || !tokenSyntax().MatchString(name) {
 			return nil, errors.New("for a program, --acme-dns-credentials must have lines of the form NAME=VALUE")
 		}
 		if len(value) > 1 && value[0] == value[len(value)-1] && strings.Contains(`"'`, value[:1]) {

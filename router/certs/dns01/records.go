@@ -8,7 +8,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -17,6 +16,7 @@ import (
 
 	"lattice/app"
 	"lattice/app/wire"
+	"lattice/internal/lazy"
 )
 
 const (
@@ -77,7 +77,7 @@ func (r *Records) Run(ctx context.Context) error {
 	return nil
 }
 
-var digestSyntax = regexp.MustCompile(`^[-_A-Za-z0-9]{43}$`)
+var digestSyntax = lazy.Regexp(`^[-_A-Za-z0-9]{43}$`)
 
 // Do carries out wire.ACMEPresent or wire.ACMECleanUp, which may both be repeated. Do waits two seconds at most. The
 // error is app.ErrInvalid if the record is refused for good, also by the provider. The lack of a route is another
@@ -126,7 +126,7 @@ func (r *Records) job(rec record, add bool) (*job, error) {
 		return nil, app.ErrNoLeader
 	case r.cfg.Provider == "":
 		return nil, app.Invalid("the brains have no DNS provider: start them with --acme-dns")
-	case !app.IsHostname(rec.domain) || !digestSyntax.MatchString(rec.value):
+	case !app.IsHostname(rec.domain) || !digestSyntax().MatchString(rec.value):
 		return nil, app.Invalid("the DNS challenge for %.100q is malformed", rec.domain)
 	case !r.cfg.Allowed(rec.domain) && !r.cfg.Allowed("*."+rec.domain):
 		return nil, app.Forbidden("%s has no route", rec.domain)
