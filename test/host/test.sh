@@ -176,6 +176,9 @@ on a 'for name in default nesting; do printf lattice-$name | sudo tee /sys/kerne
 on a 'sudo bin/lattice install up'
 eventually get hello / >/dev/null 2>&1
 check "AppArmor confines the sample app" says 'lattice-default \(enforce\)' of_app hello attr/current
+is_confined='grep -q lattice-default /proc/self/attr/current && cmp /proc/self/cgroup /proc/1/cgroup'
+check "a health check has its app's profile and cgroup" \
+	on a "ltc create checked cluster/postgres --no-routes --check-command '$is_confined' --check-timeout 1m -- sleep 1d; ltc remove checked"
 check "the doctor has nothing to say about AppArmor" never_says 'without an AppArmor' on a 'ltc doctor || true'
 
 step "a second machine, whose memory cgroup is off"
