@@ -19,6 +19,7 @@ import (
 	"lattice/cells"
 	"lattice/cells/agent/health"
 	"lattice/cells/agent/lifecycle"
+	"lattice/internal/atomicfile"
 	"lattice/internal/backoff"
 	"lattice/internal/diskspace"
 	"lattice/internal/keyfile"
@@ -250,6 +251,10 @@ func (a *Agent) Run(ctx context.Context) error {
 // restoreInstances resumes supervising the containers that have a record on disk. All other containers were left half
 // created or half deleted by a crash, and are removed.
 func (a *Agent) restoreInstances(ctx context.Context) error {
+	if err := atomicfile.RemoveLeftovers(a.records.dir); err != nil {
+		a.cfg.Log.Warn("can't delete half-written records", "err", err)
+	}
+
 	recs, err := a.records.load()
 	if err != nil {
 		a.cfg.Log.Error("some instances can't be restored; their containers are kept for when the brain says what they are", "err", err)

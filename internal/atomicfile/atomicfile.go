@@ -92,6 +92,23 @@ func replace(path string, mode fs.FileMode, write func(*os.File) error) (dir str
 // temporaryPrefix is how the names of the temporary files for path begin.
 func temporaryPrefix(path string) string { return "." + filepath.Base(path) + "-" }
 
+// RemoveLeftovers deletes the temporary files that killed processes have left in dir. Nobody may be writing there meanwhile, and
+// dir must have no other hidden files. A missing directory is not an error.
+func RemoveLeftovers(dir string) error {
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+
+	errs := []error{err}
+	for _, e := range entries {
+		if isTemporary, _ := filepath.Match(temporaryPrefix("*")+"*", e.Name()); isTemporary { // the pattern is valid
+			errs = append(errs, os.Remove(filepath.Join(dir, e.Name())))
+		}
+	}
+	return errors.Join(errs...)
+}
+
 // writeError leaves out the random name of a temporary file. It would keep the log from recognizing a failure that repeats.
 func writeError(path string, err error) error {
 	if e, ok := err.(*fs.PathError); ok && strings.HasPrefix(filepath.Base(e.Path), temporaryPrefix(path)) {

@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 )
 
@@ -59,4 +60,28 @@ func TestNoSyncOnlyWritesChanges(t *testing.T) {
 		t.Error("the file was replaced with the same content")
 	}
 	write("new")
+}
+
+func TestRemoveLeftovers(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "new")
+	path := filepath.Join(dir, "a-1.json")
+	if err := errors.Join(RemoveLeftovers(dir), WriteFile(path, []byte("old"))); err != nil {
+		t.Fatal(err)
+	}
+
+	killed := make(chan struct{})
+	go Write(path, 0o600, func(io.Writer) error {
+		defer close(killed)
+		runtime.Goexit()
+		return nil
+	})
+	<-killed
+	if entries, _ := os.ReadDir(dir); len(entries) != 2 {
+		t.Fatalf("a killed writer has left %v", entries)
+	}
+
+	err := RemoveLeftovers(dir)
+	if entries, _ := os.ReadDir(dir); err != nil || len(entries) != 1 || !hasContent(path, []byte("old")) {
+		t.Errorf("got %v and %v, want only the old file", entries, err)
+	}
 }
