@@ -19,7 +19,6 @@ import (
 	"lattice/cells"
 	"lattice/cells/agent/health"
 	"lattice/cells/agent/lifecycle"
-	"lattice/internal/atomicfile"
 	"lattice/internal/backoff"
 	"lattice/internal/diskspace"
 	"lattice/internal/keyfile"
@@ -251,7 +250,7 @@ func (a *Agent) Run(ctx context.Context) error {
 // restoreInstances resumes supervising the containers that have a record on disk. All other containers were left half
 // created or half deleted by a crash, and are removed.
 func (a *Agent) restoreInstances(ctx context.Context) error {
-	if err := atomicfile.RemoveLeftovers(a.records.dir); err != nil {
+	if err := a.records.removeLeftovers(); err != nil {
 		a.cfg.Log.Warn("can't delete half-written records", "err", err)
 	}
 

@@ -87,6 +87,9 @@ func (r recordStore) removeDurably(id string) error {
 	return atomicfile.SyncDir(r.dir)
 }
 
+// removeLeftovers deletes what a process has left that was killed while it saved a record. Call it before the first save.
+func (r recordStore) removeLeftovers() error { return atomicfile.RemoveLeftovers(r.dir) }
+
 // A damagedRecord is the error of a record that can't be read.
 type damagedRecord struct {
 	id string // of the placement
