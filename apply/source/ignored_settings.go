@@ -11,9 +11,9 @@ import (
 
 const (
 	adviceOnBuildpacks = "a project.toml chooses buildpacks"
-	adviceOnSchedule   = "'ltc schedule add' runs a command at set times"
+	adviceOnSchedule   = "'ltc schedule add NAME @daily --as APP -- COMMAND' runs a command at set times"
 	adviceOnCheck      = "'ltc update APP --check-url PORT:/PATH' sets a health check"
-	adviceOnScale      = "'ltc scale' sets the number of instances"
+	adviceOnScale      = "'ltc scale APP N' sets the number of instances"
 )
 
 // ignoredSettings are what the JSON files of other platforms can ask for, and Lattice doesn't do. Dots separate nested keys.
@@ -24,7 +24,7 @@ var ignoredSettings = []struct{ file, key, advice string }{
 	{"app.json", "env", "'ltc env set NAME=VALUE' sets variables"},
 	{"app.json", "formation", adviceOnScale},
 	{"app.json", "healthchecks", adviceOnCheck},
-	{"app.json", "scripts", "a Procfile's release runs at each deploy, and 'ltc run' runs a command once"},
+	{"app.json", "scripts", "a Procfile's release runs at each deploy, and 'ltc run APP -- COMMAND' runs a command once"},
 	{"railway.json", "build.buildCommand", "a Dockerfile can run it"},
 	{"railway.json", "deploy.cronSchedule", adviceOnSchedule},
 	{"railway.json", "deploy.healthcheckPath", adviceOnCheck},
