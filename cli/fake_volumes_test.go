@@ -73,7 +73,9 @@ func (c *fakeCopies) Status() app.BackupStatus {
 
 func (c *fakeCopies) OnBrain() string { return "" }
 
-func (c *fakeCopies) List(context.Context) ([]app.VolumeBackup, error) { return c.backups, nil }
+func (c *fakeCopies) ListFor(context.Context, string) ([]app.VolumeBackup, error) {
+	return c.backups, nil
+}
 
 func (c *fakeCopies) Remove(_ context.Context, gone app.VolumeBackup) error {
 	c.backups = slices.DeleteFunc(c.backups, func(b app.VolumeBackup) bool { return b == gone })
