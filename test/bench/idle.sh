@@ -36,7 +36,7 @@ usage() {
 	local namespace pid
 	namespace=$("$site" on "$dir/$1" printenv NAMESPACE)
 	for pid in $(ip netns pids "$namespace-a"); do
-		sed 's/.*) /stat /' "/proc/$pid/stat" && cat "/proc/$pid/smaps_rollup" "/proc/$pid/io" || true # it may have ended
+		sed 's/.*) /stat /' "/proc/$pid/"{stat,smaps_rollup,io} || true # it may have ended
 	done 2>/dev/null | awk '
 		$1 == "stat" { cpu += ($13 + $14 + $15 + $16) * 10 }
 		$1 == "Pss:" { memory += $2 }
