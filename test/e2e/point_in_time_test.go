@@ -256,7 +256,12 @@ func TestPointInTimeFaults(t *testing.T) {
 	u.awaitWindow()
 	has(t, u.sh("ltc service show db"), "it has a gap")
 
-	// Nobody archives, and the server drops the slot rather than keep more WAL.
+	// Nobody archives, and the server drops the slot rather than keep more WAL. What was archived before stays restorable,
+	// except for its last twelve seconds.
+	archived := u.mark()
+	time.Sleep(14 * time.Second)
+	u.send("db", "INSERT INTO filler VALUES (1);")
+	u.expectAt(u.mark(), "two three")
 	u.send("db", "ALTER SYSTEM SET max_slot_wal_keep_size = 16; SELECT pg_reload_conf();")
 	node.kill()
 	u.sh(`for i in 1 2 3 4 5 6; do %s; done`, u.directly("INSERT INTO filler VALUES (1); "+switchWAL+" CHECKPOINT"))
@@ -270,6 +275,7 @@ func TestPointInTimeFaults(t *testing.T) {
 	})
 	u.awaitWindow()
 	u.isRefused("ltc service restore db --as rescue --at "+lost, "has a gap there")
+	u.expectAt(archived, "two three")
 	u.expectAt(u.mark(), "two three four")
 
 	// The volume fills. The archive gives way, and begins again when there is room.
