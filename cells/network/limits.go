@@ -5,10 +5,12 @@ package network
 import (
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"strconv"
 	"strings"
+	"sync"
 
 	"lattice/app"
 
@@ -49,7 +51,7 @@ func tooManyQuestions() []expr.Any {
 // The kernel could count by itself, with "ct count", but goes through a list of all counted connections for each new
 // connection.
 func (n *Network) LimitConnections() (reached []string, limit int, err error) {
-	size, err := conntrackValue("max")
+	size, err := n.conntrack.value("max")
 	if err != nil {
 		return nil, 0, err
 	}
@@ -58,7 +60,7 @@ func (n *Network) LimitConnections() (reached []string, limit int, err error) {
 }
 
 func (n *Network) limitConnections(limit int) (reached []string, err error) {
-	count, err := conntrackValue("count")
+	count, err := n.conntrack.value("count")
 	if err != nil {
 		return nil, err
 	}
@@ -96,12 +98,46 @@ func (n *Network) limitConnections(limit int) (reached []string, err error) {
 	return reached, n.refillTable()
 }
 
-func conntrackValue(name string) (int, error) {
-	text, err := os.ReadFile("/proc/sys/net/netfilter/nf_conntrack_" + name)
-	if err != nil {
+// conntrackSysctls reads the numbers net.netfilter.nf_conntrack_*. Their files stay open, because they're read every second, and
+// opening them costs much more than that. The zero value is ready, and safe for concurrent use.
+type conntrackSysctls struct {
+	mu    sync.Mutex
+	files map[string]*os.File
+}
+
+func (s *conntrackSysctls) value(name string) (int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	if s.files[name] == nil {
+		f, err := os.Open("/proc/sys/net/netfilter/nf_conntrack_" + name)
+		if err != nil {
+			return 0, fmt.Errorf("read the size of the connection tracking table: %w", err)
+		}
+		if s.files == nil {
+			s.files = map[string]*os.File{}
+		}
+		s.files[name] = f
+	}
+
+	var text [32]byte
+	n, err := s.files[name].ReadAt(text[:], 0)
+	if err != nil && err != io.EOF {
+		s.files[name].Close() // the kernel's module may have been loaded again
+		delete(s.files, name)
 		return 0, fmt.Errorf("read the size of the connection tracking table: %w", err)
 	}
-	return strconv.Atoi(strings.TrimSpace(string(text)))
+	return strconv.Atoi(strings.TrimSpace(string(text[:n])))
+}
+
+func (s *conntrackSysctls) close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	for _, f := range s.files {
+		f.Close()
+	}
+	s.files = nil
 }
 
 // A connectionCounter counts the conntrack entries of each project, and matches the surplus entries: open connections

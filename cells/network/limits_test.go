@@ -23,7 +23,7 @@ func TestProjectsShareTheConnectionTable(t *testing.T) {
 
 		entries := func() int {
 			t.Helper()
-			count, err := conntrackValue("count")
+			count, err := n.conntrack.value("count")
 			check(t, err)
 			return count
 		}

@@ -50,6 +50,7 @@ type Network struct {
 	table     *nftables.Table
 	links     *netlink.Handle // in the host's network namespace; safe for concurrent use
 	hostNetNS os.FileInfo     // the host's network namespace
+	conntrack conntrackSysctls
 
 	nftMu     sync.Mutex     // guards the next two; held during each batch, about 20 µs
 	nft       *nftables.Conn // nil: must be opened
@@ -169,6 +170,7 @@ func (n *Network) SetMTU(mtu int) {
 func (n *Network) Close() error {
 	n.clearAllocations()
 	n.links.Close()
+	n.conntrack.close()
 	n.nftMu.Lock()
 	defer n.nftMu.Unlock()
 

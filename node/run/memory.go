@@ -33,7 +33,13 @@ const (
 // process is idle. On an idle node this is more than half of the memory. TrimMemory also makes the garbage collector
 // run earlier when the heap is large, and later when a small heap is under load, unless GOGC is set.
 func TrimMemory(ctx context.Context) error {
-	heap := []metrics.Sample{{Name: "/memory/classes/heap/free:bytes"}, {Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
+	heap := []metrics.Sample{
+		{Name: "/memory/classes/heap/free:bytes"},
+		{Name: "/gc/heap/live:bytes"},
+		{Name: "/gc/heap/allocs:bytes"},
+		{Name: "/gc/gogc:percent"},
+	}
+
 	var allocated uint64
 	var calm, nextTrim int // rounds since the last burst
 	for started := false; backoff.Tick(ctx, trimInterval); started = true {
@@ -50,8 +56,9 @@ func TrimMemory(ctx context.Context) error {
 			nextTrim = calm + min(calm, maxTrimPause) // the same pages keep coming back
 			trimExecutable()
 		}
-		if os.Getenv("GOGC") == "" {
-			debug.SetGCPercent(gcPercent(live, recent))
+		wanted := gcPercent(live, recent)
+		if current := heap[3].Value.Uint64(); os.Getenv("GOGC") == "" && current != uint64(wanted) { // setting it stops the world
+			debug.SetGCPercent(wanted)
 		}
 
 		if isWorthFreeing(free, live, recent) {
