@@ -173,7 +173,7 @@ func TestTheStateIsOnlySavedWhole(t *testing.T) {
 	}
 
 	l.left.Store(1 << 60)
-	early := must(OpenWithoutBrain(cfg, passphrase))(t).ReadState(ctx, "", time.Unix(1, 0), nil)
+	early := must(OpenWithoutBrain(cfg, passphrase))(t).ReadState(ctx, "", time.Unix(0, 0), nil)
 	if early == nil || !strings.Contains(early.Error(), "the oldest is from") {
 		t.Errorf("a time before the first backup: %v", early)
 	}
