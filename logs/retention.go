@@ -95,7 +95,7 @@ func (s *Store) forget(a *appLog, position uint64) {
 
 // Run deletes old lines until ctx is done.
 func (s *Store) Run(ctx context.Context) error {
-	for backoff.Sleep(ctx, pruneInterval) {
+	for backoff.Sleep(ctx, backoff.Aligned(pruneInterval)) {
 		s.mu.Lock()
 		apps := slices.Collect(maps.Values(s.apps))
 		sealed := s.sealed

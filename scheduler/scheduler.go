@@ -293,7 +293,7 @@ func New(cfg Config) (*Scheduler, error) {
 // Run reconciles whenever something has changed, until ctx is done. Errors are logged and
 // retried.
 func (s *Scheduler) Run(ctx context.Context) error {
-	tick := time.NewTicker(maxPlanInterval)
+	tick := time.NewTimer(backoff.UntilTick(maxPlanInterval))
 	defer tick.Stop()
 
 	if err := s.saveRange(); err != nil {
@@ -328,6 +328,7 @@ func (s *Scheduler) Run(ctx context.Context) error {
 		case <-membersChanged:
 		case <-s.nextDeadline(start, minDelay):
 		case <-tick.C:
+			tick.Reset(backoff.UntilTick(maxPlanInterval))
 			cells, membersChanged = s.cfg.Members()
 		}
 	}

@@ -50,7 +50,7 @@ func (m *Manager) Serve(ctx context.Context, api http.Handler) {
 	m.sweep(ctx)
 	close(m.serving)
 
-	for backoff.Sleep(ctx, sweepInterval) {
+	for backoff.Sleep(ctx, backoff.Aligned(sweepInterval)) {
 		m.sweep(ctx)
 		m.keepWithinQuotas(ctx)
 	}

@@ -43,7 +43,7 @@ func (l *leader) observe(project string) alertrules.Input {
 		Releases: l.deploys.Releases(project),
 		Problems: doctorAPI{l}.Problems(),
 		Requests: l.history.FailedRequests(project, explain.ErrorWindow),
-		Findings: map[string][]app.Finding{l.node: append(doctor.BrainHost(l.cfg.DataDir), l.checkCertificates()...)},
+		Findings: map[string][]app.Finding{l.node: append(doctor.BrainHost(l.cfg.DataDir), l.checkAuthority())},
 	}
 	in.Forks = doctor.ForksAmong(append(forks, l.sched.Forks()...)) // one may have come or gone meanwhile
 	in.Brains, _ = l.quorum.Brains()

@@ -23,7 +23,7 @@ type doctorAPI struct{ l *leader }
 // Diagnose runs the checks that only the brain can make about itself.
 func (p doctorAPI) Diagnose(ctx context.Context) []app.Finding {
 	l := p.l
-	fs := append(doctor.BrainHost(l.cfg.DataDir), l.checkCertificates()...)
+	fs := append(doctor.BrainHost(l.cfg.DataDir), l.checkAuthority(), l.checkAPICertificate())
 	brains, _ := l.quorum.Brains()
 	fs = append(fs, doctor.Brains(brains)...)
 	fs = append(fs, doctor.GoneCells(l.goneCells(l.sched.Cells()))...)
@@ -46,17 +46,21 @@ func (p doctorAPI) Diagnose(ctx context.Context) []app.Finding {
 	return append(fs, l.checkLogs())
 }
 
-// checkCertificates checks when the CA and the certificate of the API expire.
-func (l *leader) checkCertificates() (fs []app.Finding) {
-	now := time.Now()
-	fs = append(fs, doctor.Certificate("certificate authority", l.ca.NotAfter(), now,
-		"before that date, replace it with 'lattice brain recover --rotate-keys'; all other machines then have to join again"))
-	if cert, err := l.ca.Server(nil, nil); err != nil { // clients would get a new certificate, too
-		fs = append(fs, app.Finding{Check: "certificate of the API", State: app.FindingBroken, Message: err.Error(), Fix: "see the brain's log"})
-	} else {
-		fs = append(fs, doctor.Certificate("certificate of the API", cert.Leaf.NotAfter, now, "restart the brain"))
+// checkAuthority checks when the cluster's CA expires.
+func (l *leader) checkAuthority() app.Finding {
+	return doctor.Certificate("certificate authority", l.ca.NotAfter(), time.Now(),
+		"before that date, replace it with 'lattice brain recover --rotate-keys'; all other machines then have to join again")
+}
+
+// checkAPICertificate checks that the CA can issue the API's certificate, which the brain renews by itself. It generates a key,
+// so it's too costly for the alerts, which an open dashboard polls.
+func (l *leader) checkAPICertificate() app.Finding {
+	const check = "certificate of the API"
+	cert, err := l.ca.Server(nil, nil)
+	if err != nil {
+		return app.Finding{Check: check, State: app.FindingBroken, Message: err.Error(), Fix: "see the brain's log"}
 	}
-	return fs
+	return doctor.Certificate(check, cert.Leaf.NotAfter, time.Now(), "restart the brain")
 }
 
 // checkRouter requests an app that doesn't exist from the router. Any response

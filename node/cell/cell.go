@@ -24,6 +24,7 @@ import (
 	"lattice/cluster"
 	"lattice/diagnose/doctor"
 	"lattice/internal/atomicfile"
+	"lattice/internal/backoff"
 	"lattice/internal/diskspace"
 	"lattice/internal/keyfile"
 	"lattice/internal/netstack"
@@ -300,19 +301,12 @@ func (c *Cell) DeferLogs(mayDefer func() bool) *logship.Deferral {
 // repairNetwork regularly restores network rules and links that other programs
 // have changed, until ctx is done.
 func (c *Cell) repairNetwork(ctx context.Context) error {
-	tick := time.NewTicker(networkRepairInterval)
-	defer tick.Stop()
-
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	for backoff.Sleep(ctx, backoff.Aligned(networkRepairInterval)) {
 		if err := c.net.Repair(ctx); err != nil && ctx.Err() == nil {
 			c.log.Warn("can't repair the cell's network", "err", err)
 		}
 	}
+	return nil
 }
 
 // liveLogs returns the GUIDs of logs that can still grow: the logs of containers
