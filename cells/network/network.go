@@ -63,9 +63,10 @@ type Network struct {
 
 	checkMu sync.Mutex // held during CheckConnections
 
-	setupMu     sync.Mutex // held during SetPrivateNetwork and Repair; guards the next two
+	setupMu     sync.Mutex // held during SetPrivateNetwork and Repair; guards the next three
 	privateDone bool       // the last call succeeded
 	unsaved     bool       // the private network on disk is out of date
+	linkless    []string   // the GUIDs of the containers that had no interface at the last Repair
 
 	mu           sync.Mutex // guards the fields below; never held during slow calls
 	subnet       netip.Prefix

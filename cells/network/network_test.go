@@ -223,6 +223,7 @@ func TestRepair(t *testing.T) {
 		outside.reaches(a.at(hostIP), "a", outsideIP)
 
 		run(t, "ip link del "+veth)
+		check(t, n.Repair(t.Context())) // the container may just have ended
 		if err := n.Repair(t.Context()); err == nil || !strings.Contains(err.Error(), "container a has lost") {
 			t.Errorf("missing interface: got %v", err)
 		}

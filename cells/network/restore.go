@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"syscall"
 
 	"lattice/app"
@@ -114,8 +115,8 @@ func (n *Network) reserveNumbers(l cells.Attachment) error {
 }
 
 // Repair checks interfaces, routes and the nftables table, and undoes changes by other programs, such as a flush of the
-// nftables ruleset. Repair is cheap enough to run every minute. The error lists the containers that lost their
-// interface and must be replaced.
+// nftables ruleset. Repair is cheap enough to run every minute. The error lists the containers that must be
+// replaced, because they have had no interface since the previous call.
 func (n *Network) Repair(ctx context.Context) error {
 	n.setupMu.Lock()
 	defer n.setupMu.Unlock()
@@ -140,9 +141,15 @@ func (n *Network) Repair(ctx context.Context) error {
 		return err
 	}
 
+	// A container that ends takes its interface with it, a moment before its address is released.
 	var errs []error
+	before := n.linkless
+	n.linkless = nil
 	for _, l := range lost {
-		errs = append(errs, fmt.Errorf("container %s has lost its network interface: replace it", l.GUID))
+		n.linkless = append(n.linkless, l.GUID)
+		if slices.Contains(before, l.GUID) {
+			errs = append(errs, fmt.Errorf("container %s has lost its network interface: replace it", l.GUID))
+		}
 	}
 	return errors.Join(errs...)
 }
