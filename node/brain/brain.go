@@ -81,7 +81,7 @@ type brain struct {
 	simulated SimulatedCells // for benchmarks; nil: none
 }
 
-// Names in the brain's directory that backups treat specially. docs/internals/data-directory.md lists all.
+// Names in the brain's directory that backups treat specially. docs/internals/data-directory.md describes the directory.
 const (
 	StoreFile = quorum.StoreFile
 	ImagesDir = state.ImagesDir
