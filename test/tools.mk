@@ -12,12 +12,13 @@ LONG_TEST_PACKAGES := $(VAGRANT_PACKAGES) debootstrap systemd-container nginx-li
   postgresql python3-flask python3-gunicorn python3-psycopg2 python3-psycopg python3-pkg-resources mariadb-server-core mariadb-client sqlite3
 
 # Built once for all checkouts, and linked to build/: the buildpacks lifecycle, an
-# accessibility checker and Prettier from npm, a Debian with systemd, receivers for logs, an S3 server, database drivers, and an
-# older lattice to upgrade from. None of them is distributed with lattice.
+# accessibility checker, Prettier and TypeScript from npm, a Debian with systemd, receivers for logs, an S3 server, database drivers,
+# and an older lattice to upgrade from. None of them is distributed with lattice.
 CACHE     := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/lattice-test
 LIFECYCLE := $(CACHE)/lifecycle-0.20.3
 AXE       := $(CACHE)/axe-4.14.1
 PRETTIER  := $(CACHE)/prettier-3.10.3
+TYPES     := $(CACHE)/typescript-$(firstword $(shell cksum web/types/package-lock.json))
 MACHINE   := $(CACHE)/machine-bookworm-3
 FIREWALLS := $(CACHE)/firewalls-bookworm-2
 COLLECTOR := $(CACHE)/collector-0.146.0
@@ -42,6 +43,13 @@ $(AXE) $(PRETTIER):
 	@command -v npm >/dev/null || tool/apt-install npm
 	@rm -rf $@.new && mkdir -p $@.new
 	@cd $@.new && tar xzf "$$(npm pack --silent $(PACKAGE))"
+	@mv $@.new $@
+
+$(TYPES):
+	@echo "installing TypeScript and openapi-typescript"
+	@command -v npm >/dev/null || tool/apt-install npm
+	@rm -rf $@.new && mkdir -p $@.new && cp web/types/package.json web/types/package-lock.json $@.new
+	@cd $@.new && npm ci --loglevel=error --ignore-scripts --no-audit --no-fund >/dev/null
 	@mv $@.new $@
 
 $(COLLECTOR):

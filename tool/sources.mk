@@ -1,7 +1,7 @@
 # Included from the top Makefile. These targets format the sources, check them, and write the generated ones.
 
 gofmt    = $$($(GO) env GOROOT)/bin/gofmt $(1) $(wildcard *.go) $(filter-out bin/ build/ dist/,$(wildcard */))
-prettier = node $(PRETTIER)/package/bin/prettier.cjs --log-level warn $(1) web/libraries web/static '!web/static/assets/vendor'
+prettier = node $(PRETTIER)/package/bin/prettier.cjs --log-level warn $(1) web/libraries web/types web/static '!web/static/assets/vendor'
 
 .PHONY: fmt
 fmt: $(PRETTIER) ## format the Go code with gofmt and the dashboard with Prettier
@@ -10,15 +10,21 @@ fmt: $(PRETTIER) ## format the Go code with gofmt and the dashboard with Prettie
 
 .PHONY: lint
 lint: export GOGC = 400
-lint: $(PRETTIER) ## gofmt, Prettier, our style rules, go vet and staticcheck
-	@$(MAKE) --keep-going lint-gofmt lint-prettier lint-style lint-vet lint-staticcheck
+lint: $(PRETTIER) ## gofmt, Prettier, the dashboard's types, our style rules, go vet and staticcheck
+	@$(MAKE) --keep-going lint-gofmt lint-prettier lint-types lint-style lint-vet lint-staticcheck
 	@echo "lint has found no problems"
 
-.PHONY: lint-gofmt lint-prettier lint-style lint-vet lint-staticcheck
+.PHONY: lint-gofmt lint-prettier lint-types lint-style lint-vet lint-staticcheck
 lint-gofmt:
 	@bad=$$($(call gofmt,-l)) && [ -z "$$bad" ] || { echo "$$bad"; echo "run make fmt"; exit 1; }
 lint-prettier:
 	@$(call prettier,--check) || { echo "run make fmt"; exit 1; }
+lint-types: $(TYPES)
+	@mkdir -p build/types
+	@node $(TYPES)/node_modules/.bin/openapi-typescript api/openapi.yaml --output build/types/openapi.d.ts \
+	  --root-types --root-types-no-schema-prefix --root-types-keep-casing --default-non-nullable=false >/dev/null
+	@echo 'export as namespace API;' >>build/types/openapi.d.ts
+	@node $(TYPES)/node_modules/.bin/tsc --project web/types
 lint-style:
 	@$(GO) test -count=1 -vet=off -run '^Test(Style|LinesFitOnAScreen)$$' ./test
 lint-vet:

@@ -33,7 +33,7 @@ export function scale(spec) {
         </label>
         <p role="status">${said(spec, f.n)}</p>`,
     run: async (f) => {
-      await call('PUT', app(spec.name) + '/instances', { instances: f.n });
+      await call('PUT', `${app(spec.name)}/instances`, { instances: f.n });
       return `${spec.name} is scaling to ${count(f.n, 'instance')}.`;
     },
   });
@@ -66,7 +66,7 @@ export function restart(spec) {
     command: `ltc restart ${spec.name}`,
     body: html`<p>All ${count(spec.instances, 'instance')} get new containers. ${steps(spec.instances, spec)}</p>`,
     run: async () => {
-      await call('POST', app(spec.name) + '/restart', {});
+      await call('POST', `${app(spec.name)}/restart`, {});
       return `${spec.name} is restarting.`;
     },
   });
@@ -83,7 +83,7 @@ export function replace(i) {
       is healthy. Anything it keeps in memory, or on disk outside a volume, is lost.
     </p>`,
     run: async () => {
-      await call('POST', app(i.app) + '/restart', { index: i.index });
+      await call('POST', `${app(i.app)}/restart`, { index: i.index });
       return `${i.app}/${i.index} is being replaced.`;
     },
   });
@@ -147,14 +147,14 @@ export function stop(spec) {
       kept; <b>Start</b> runs it again.
     </p>`,
     run: async () => {
-      await call('POST', app(spec.name) + '/stop');
+      await call('POST', `${app(spec.name)}/stop`);
       return `${spec.name} is stopping.`;
     },
   });
 }
 
 export async function start(spec) {
-  await call('POST', app(spec.name) + '/start');
+  await call('POST', `${app(spec.name)}/start`);
 }
 
 export function remove(spec) {
@@ -186,7 +186,7 @@ export function remove(spec) {
         </label>`,
     run: async (f) => {
       if (f.name !== spec.name) throw new Error(`Type ${spec.name} to confirm.`);
-      await call('DELETE', app(spec.name) + (f.volumes ? '?volumes=true' : ''));
+      await call('DELETE', `${app(spec.name)}${f.volumes ? '?volumes=true' : ''}`);
       go('/apps');
       return `${spec.name} was removed.`;
     },
@@ -203,7 +203,7 @@ export function rollback(spec, revision) {
       routes don't change.
     </p>`,
     run: async () => {
-      await call('POST', app(spec.name) + '/rollback', { revision });
+      await call('POST', `${app(spec.name)}/rollback`, { revision });
       return `${spec.name} is rolling back to revision ${revision}.`;
     },
   });
@@ -220,9 +220,9 @@ export function drain(cell, instances) {
       healthy. ${cell} gets no new instances until you undrain it. Instances with a volume on this cell stay here.
     </p>`,
     run: async () => {
-      await call('PUT', '/cells/' + encodeURIComponent(cell) + '/drain', {});
+      await call('PUT', `/cells/${encodeURIComponent(cell)}/drain`, {});
       return `${cell} is draining.`;
     },
   });
 }
-export const undrain = (cell) => call('DELETE', '/cells/' + encodeURIComponent(cell) + '/drain');
+export const undrain = (cell) => call('DELETE', `/cells/${encodeURIComponent(cell)}/drain`);

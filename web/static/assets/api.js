@@ -21,9 +21,12 @@ export function socket(path) {
 
 // Refused is a failed request. If it has remedies, problem is its message without them.
 export class Refused extends Error {
+  /** @param {number} status @param {Partial<API.ErrorDetail>} detail */
   constructor(status, { message, problem, remedies }) {
     super(message);
-    Object.assign(this, { status, problem, remedies });
+    this.status = status;
+    this.problem = problem;
+    this.remedies = remedies;
   }
 }
 
@@ -41,7 +44,18 @@ export function whenLoggedOut(fn) {
   onLoggedOut = fn;
 }
 
-export async function call(method, path, body, signal) {
+/**
+ * @template {Method} M
+ * @template {string} P
+ * @param {M} method
+ * @param {Path<M, P>} path
+ * @param {RequestBody<M, P>} [body]
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<Reply<M, P>>}
+ */
+export const call = (method, path, body, signal) => request(method, path, body, signal);
+
+async function request(method, path, body, signal) {
   let resp;
   try {
     resp = await send(method, path, body, signal);
@@ -56,16 +70,35 @@ export async function call(method, path, body, signal) {
   return resp.status === 204 ? null : resp.json();
 }
 
-export const get = (path, signal) => call('GET', path, undefined, signal);
-export const projectPath = (name) => '/projects/' + encodeURIComponent(name);
-export const app = (name) => '/apps/' + encodeURIComponent(name);
+/**
+ * @template {string} P
+ * @param {Path<'GET', P>} path
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<Reply<'GET', P>>}
+ */
+export const get = (path, signal) => request('GET', path, undefined, signal);
+
+/** @returns {`/projects/${string}`} */
+export const projectPath = (name) => `/projects/${encodeURIComponent(name)}`;
+/** @returns {`/apps/${string}`} */
+export const app = (name) => `/apps/${encodeURIComponent(name)}`;
 
 // inProject limits the path of a list to a project, if one is given.
+/** @type {<P extends string>(path: P, project?: string) => P | `${P}?project=${string}`} */
 export const inProject = (path, project) => (project ? `${path}?project=${encodeURIComponent(project)}` : path);
 
 // lines reads a stream of JSON lines or server-sent events and calls each with the values that arrived,
 // until signal aborts it. With a body, it posts that. It resolves to the headers when the server ends the stream.
-export async function lines(path, signal, each, body) {
+/**
+ * @template {string} P
+ * @param {Path<'GET' | 'POST', P>} path
+ * @param {AbortSignal | undefined} signal
+ * @param {(values: Streamed<'GET' | 'POST', P>[]) => void} each
+ * @param {RequestBody<'POST', P>} [body]
+ */
+export const lines = (path, signal, each, body) => stream(path, signal, each, body);
+
+async function stream(path, signal, each, body) {
   const resp = await send(body ? 'POST' : 'GET', path, body, signal);
   if (resp.status === 401) onLoggedOut();
   if (!resp.ok) throw await refusal(resp);
@@ -86,6 +119,13 @@ export async function lines(path, signal, each, body) {
 
 // complete posts a request that is answered with a stream, and resolves to its last value. each gets every value,
 // and each line of the operation's output as a step.
+/**
+ * @template {string} P
+ * @param {Path<'POST', P>} path
+ * @param {RequestBody<'POST', P>} [body]
+ * @param {(value: Partial<Streamed<'POST', P>> & { step?: string }) => void} [each]
+ * @returns {Promise<Streamed<'POST', P>>}
+ */
 export async function complete(path, body, each = () => {}) {
   let last;
   const receive = (values) => {
@@ -94,16 +134,23 @@ export async function complete(path, body, each = () => {}) {
       each(value.output_line === undefined ? value : { step: value.output_line });
     }
   };
-  await lines(path, undefined, receive, body ?? {});
+  await stream(path, undefined, receive, body ?? {});
   return last;
 }
 
 // follow is lines with reconnects, until signal aborts it. state is called with
 // 'live', 'lost' or an error message.
+/**
+ * @template {string} P
+ * @param {() => Path<'GET', P>} path
+ * @param {AbortSignal} signal
+ * @param {(values: Streamed<'GET', P>[]) => void} each
+ * @param {(state: string) => void} state
+ */
 export async function follow(path, signal, each, state) {
   for (let wait = 500; !signal.aborted; wait = Math.min(wait * 2, 8000)) {
     try {
-      await lines(path(), signal, (v) => {
+      await stream(path(), signal, (v) => {
         wait = 500;
         state('live');
         each(v);

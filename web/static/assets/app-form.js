@@ -9,8 +9,13 @@ const TYPING_PAUSE = 500; // milliseconds
 const capitalised = (text) => text[0].toUpperCase() + text.slice(1);
 
 // useDraft sends body to path whenever the user pauses, unless body is null. On submit, it passes a fresh draft to save.
+/**
+ * @param {'/app-form' | `/apps/${string}/form`} path
+ * @param {API.NewAppForm | API.UpdateForm | null} body
+ * @param {(draft: API.AppDraft) => Promise<void>} save
+ */
 export function useDraft(path, body, save) {
-  const [draft, setDraft] = useState({});
+  const [draft, setDraft] = useState(/** @type {Partial<API.AppDraft>} */ ({}));
   const [failure, setFailure] = useState('');
   const [busy, setBusy] = useState(false);
   const [refusals, setRefusals] = useState(0);

@@ -12,7 +12,7 @@
     clearTimeout(late);
     const n = Number(sessionStorage.getItem('loads') ?? 0) + 1;
     if (n <= tries) {
-      sessionStorage.setItem('loads', n);
+      sessionStorage.setItem('loads', String(n));
       setTimeout(() => location.reload(), 500 * n);
       return;
     }
@@ -22,7 +22,7 @@
   addEventListener(
     'error',
     (e) => {
-      if (e.target.tagName === 'SCRIPT' && waiting()) again();
+      if (e.target instanceof HTMLScriptElement && waiting()) again();
     },
     true,
   );

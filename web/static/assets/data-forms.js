@@ -87,6 +87,14 @@ export function AppCommand({ project, value, set, placeholder, children }) {
 
 // runJob posts a request that is answered with progress reports, and passes them to report. It returns the result,
 // which it recognises by the field resultField.
+/**
+ * @template {string} P
+ * @param {Path<'POST', P>} path
+ * @param {RequestBody<'POST', P>} body
+ * @param {keyof Streamed<'POST', P>} resultField
+ * @param {(progress: Partial<Streamed<'POST', P>>) => void} [report]
+ * @returns {Promise<Streamed<'POST', P>>}
+ */
 export async function runJob(path, body, resultField, report) {
   const last = await complete(path, body, report);
   if (!last?.[resultField])

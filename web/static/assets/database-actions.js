@@ -7,9 +7,11 @@ import { shell, shortDigests } from './format.js';
 import { isWithin, localTime, rfc3339, windowsOf } from './moments.js';
 import { TimePicker, timeValue } from './timeline.js';
 
-export const servicePath = (name) => '/services/' + encodeURIComponent(name);
+/** @returns {`/services/${string}`} */
+export const servicePath = (name) => `/services/${encodeURIComponent(name)}`;
 
-const bindingPath = (client, service) => app(client) + servicePath(shortName(service));
+/** @returns {`/apps/${string}/services/${string}`} */
+const bindingPath = (client, service) => `${app(client)}${servicePath(shortName(service))}`;
 const inProject = (name, project) => (project === 'default' ? name.trim() : `${name.trim()}.${project}`);
 
 export async function create(project, done) {
@@ -226,7 +228,7 @@ export function setRecovery({ name }, on, done) {
     command: `ltc service recovery ${name} ${word}`,
     body: html`<p>${effect} The database doesn't restart.</p>`,
     run: async () => {
-      await call('PUT', servicePath(name) + '/recovery', { on });
+      await call('PUT', `${servicePath(name)}/recovery`, { on });
       done();
       return `Point-in-time recovery is ${word} for ${shortName(name)}.`;
     },
@@ -265,7 +267,7 @@ export function remove({ name }, done) {
         ${f.deleteData && html`<${Field} f=${f} s=${set} name="confirmation" label=${`Type ${short} to confirm`} required />`}`,
     run: async (f) => {
       if (f.deleteData && f.confirmation !== short) throw new Error(`Type ${short} to confirm.`);
-      await call('DELETE', servicePath(name) + (f.deleteData ? '?data=true' : ''));
+      await call('DELETE', `${servicePath(name)}${f.deleteData ? '?data=true' : ''}`);
       done();
       return `${short} was removed.`;
     },

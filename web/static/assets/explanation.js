@@ -13,8 +13,9 @@ const STARTUP_TIME = 30000; // milliseconds in which it's normal for an instance
 const MAX_SERVICES = 3; // explained on a project's page
 
 // useExplanation returns the explanation of the object at path. It asks again soon after the string state changes.
+/** @param {`/${'apps' | 'tasks' | 'cells'}/${string}`} path */
 function useExplanation(path, state) {
-  const [{ value }, reload] = usePolled(path + '/explanation', INTERVAL);
+  const [{ value }, reload] = usePolled(`${path}/explanation`, INTERVAL);
   const explained = useRef(state);
   useEffect(() => {
     if (explained.current === state) return;

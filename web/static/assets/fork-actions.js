@@ -9,9 +9,11 @@ import { rfc3339, secondsOf } from './moments.js';
 import { TimeField, timeValue } from './timeline.js';
 
 export const FORK_POLL_MS = 3000;
-export const forkPath = (name) => '/forks/' + encodeURIComponent(name);
+/** @returns {`/forks/${string}`} */
+export const forkPath = (name) => `/forks/${encodeURIComponent(name)}`;
 
 // expiry says when a fork is deleted.
+/** @param {API.ForkStatus} fork */
 export function expiry({ expires_at, purpose }) {
   if (expires_at) return moment(expires_at);
   return purpose === 'preview' ? 'with its branch' : 'never';
@@ -124,7 +126,7 @@ export function refreshFork({ name, parent }, done) {
     command: `ltc fork refresh ${name}`,
     body: html`<p>Its data is deleted, and it gets the current data of ${parent}. It keeps its apps and variables.</p>`,
     run: async () => {
-      await call('POST', forkPath(name) + '/refresh', {});
+      await call('POST', `${forkPath(name)}/refresh`, {});
       done();
     },
   });

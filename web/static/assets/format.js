@@ -26,7 +26,7 @@ export const volumeName = (v) =>
 // since returns the time from t until now, or until end.
 export function since(t, end = Date.now()) {
   if (!t) return '';
-  const s = Math.max(0, (new Date(end) - new Date(t)) / 1000);
+  const s = Math.max(0, (new Date(end).getTime() - new Date(t).getTime()) / 1000);
   if (s < 60) return Math.floor(s) + ' s';
   if (s < 3600) return Math.floor(s / 60) + ' min';
   if (s < 172800) return Math.floor(s / 3600) + ' h';

@@ -17,6 +17,7 @@ const ranges = [
 let chosen = ranges[0]; // stays from page to page
 
 // historyOf turns the brain's response into what Chart shows. Times are in seconds, as uPlot expects.
+/** @param {(typeof ranges)[number]} range @param {Partial<API.MetricsSeries>} series */
 function historyOf(range, { at, step, points, deploys = [] }) {
   const times = points.map((_, i) => Date.parse(at) / 1000 - (points.length - 1 - i) * step),
     marks = deploys.map((d) => ({ ...d, time: Date.parse(d.at) / 1000 })),
@@ -27,6 +28,7 @@ function historyOf(range, { at, step, points, deploys = [] }) {
 }
 
 // useHistory returns the chosen range of an app or cell, and the buttons that choose it. It reloads after each measurement.
+/** @param {'app' | 'cell'} kind */
 function useHistory(kind, name) {
   const [range, setRange] = useState(chosen),
     [history, set] = useState(() => historyOf(range, { points: [] })),

@@ -25,6 +25,7 @@ const STREAMS = [
 ];
 
 // useView returns the query of the page's address, and a function that changes parts of it.
+/** @returns {[URLSearchParams, (parts: object) => void]} */
 function useView() {
   const [, set] = useState(),
     refresh = () => set(location.search);
@@ -35,7 +36,7 @@ function useView() {
   return [
     new URLSearchParams(location.search),
     (parts) => {
-      const url = new URL(location);
+      const url = new URL(location.href);
       for (const [key, values] of Object.entries(parts)) {
         url.searchParams.delete(key);
         for (const v of [values].flat()) if (v !== '') url.searchParams.append(key, v);
@@ -59,11 +60,17 @@ function queryOf(view) {
     seconds = +view.get('range');
   if (text) q.set('grep', /^\/(.+)\/$/.exec(text)?.[1] ?? '(?i)' + text.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&'));
   if (seconds) q.set('since', new Date(Date.now() - seconds * 1000).toJSON());
-  q.set('lines', limitOf(view));
+  q.set('lines', String(limitOf(view)));
   return q;
 }
 
+/** @typedef {{ lines: API.LogLine[], since?: string, position?: string | number }} FoundLines */
+
 // useLines reads the history of a view, and then new lines unless the view ends.
+/**
+ * @param {'/logs' | `/apps/${string}/logs`} path
+ * @returns {[FoundLines, string]}
+ */
 function useLines(path, view, project) {
   const [, show] = useState(0),
     [state, setState] = useState('searching'),
@@ -101,7 +108,7 @@ function useLines(path, view, project) {
       found.current = now;
       setState('live');
       if (q.has('until') || q.has('position')) return;
-      q.set('lines', 0);
+      q.set('lines', '0');
       follow(() => `${path}?${q}&follow=true&position=${now.position}`, ctl.signal, take, setState);
     };
     setState('searching');
@@ -259,7 +266,7 @@ export function Log({ path, name, apps }) {
       ? 'connection lost'
       : state !== 'live'
         ? state
-        : paused && 'paused at ' + moment(view.get('position') / 1000);
+        : paused && 'paused at ' + moment(+view.get('position') / 1000);
   const full = lines.length >= limitOf(view),
     widest = Math.max(0, ...(apps ?? []).map((a) => shortName(a).length)),
     today = new Date().toDateString();

@@ -33,6 +33,7 @@ import { People } from './pages/people.js';
 import { Account } from './pages/account.js';
 import { Invitation } from './pages/invitation.js';
 
+/** @type {[RegExp, Function][]} */
 const pages = [
   [/^\/$/, Projects],
   [/^\/cluster$/, Cluster],
@@ -122,8 +123,9 @@ function Frame() {
 
 // Links within the dashboard don't reload the page.
 addEventListener('click', (e) => {
-  const a = e.target.closest?.('a[href^="/"]');
-  if (!a || a.target || e.defaultPrevented || e.button || e.metaKey || e.ctrlKey || e.shiftKey) return;
+  const a = e.target instanceof Element && e.target.closest('a[href^="/"]');
+  if (!(a instanceof HTMLAnchorElement)) return;
+  if (a.target || e.defaultPrevented || e.button || e.metaKey || e.ctrlKey || e.shiftKey) return;
   e.preventDefault();
   if (a.pathname + a.search !== location.pathname + location.search) go(a.getAttribute('href'));
 });

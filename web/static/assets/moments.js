@@ -2,7 +2,7 @@
 // A time is a whole number of seconds since 1970. A window is { from, until }, and includes both.
 import { moment } from './format.js';
 
-export const secondsOf = (date) => Math.floor(new Date(date) / 1000);
+export const secondsOf = (date) => Math.floor(new Date(date).getTime() / 1000);
 export const localTime = (at) => moment(at * 1000);
 
 // offsetAt returns the browser's offset from UTC at a time, such as +01:00.
@@ -38,7 +38,7 @@ export function parseTime(text) {
 // windowsOf converts the sorted ranges of an app.Recovery. An open one ends now.
 export function windowsOf(ranges, now = secondsOf(Date.now())) {
   const windows = ranges.map((range) => {
-    const from = Math.ceil(new Date(range.from) / 1000);
+    const from = Math.ceil(new Date(range.from).getTime() / 1000);
     return { from, until: range.until ? secondsOf(range.until) : Math.max(from, now) };
   });
   return windows.filter((w) => w.from <= w.until);

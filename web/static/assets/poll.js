@@ -21,6 +21,7 @@ export function poll(load, interval) {
   const ctl = new AbortController();
   const { signal } = ctl;
   let timer;
+  /** @type {() => Promise<unknown>} */
   const next = async () => {
     const pause = (await load(signal)) ?? interval;
     if (signal.aborted) return;

@@ -12,7 +12,7 @@ const linkToForm = (label, href, detail) => ({ label, href, detail, allowed: may
 const forAdmins = (remedy) => ({ ...remedy, allowed: isAdmin });
 
 // action is a button that shows text and asks for confirmation before it calls request.
-function action(label, text, request, { danger } = {}) {
+function action(label, text, request, { danger = false } = {}) {
   const open = (command, done) => {
     const run = async () => {
       await request();
@@ -33,7 +33,9 @@ function diagnosis(name, { rule }) {
 const logs = (name) => link('Logs', store.apps.has(name) ? `/apps/${name}/logs` : `/tasks/${name}`);
 const backups = (project) => link('Backups', project ? `/projects/${project}/data` : '/backups');
 const settings = (label) => (name, detail) => linkToForm(label, `/apps/${name}/settings`, detail);
+/** @type {<P extends string>(path: Path<'POST', P>, body?: RequestBody<'POST', P>) => () => Promise<unknown>} */
 const post = (path, body) => () => call('POST', path, body);
+/** @type {<P extends string>(path: Path<'DELETE', P>) => () => Promise<unknown>} */
 const remove = (path) => () => call('DELETE', path);
 
 const updateImage = (name, image) =>
@@ -46,7 +48,7 @@ const restoreData = (name) =>
   action(
     'Roll back with the data',
     `The data of ${name} goes back to before the update, without what was written since.`,
-    post(app(name) + '/rollback', { data: 'restore', if_waiting: true }),
+    post(`${app(name)}/rollback`, { data: 'restore', if_waiting: true }),
     { danger: true },
   );
 
@@ -54,7 +56,7 @@ const restorePart = (name, part) =>
   action(
     'Roll back that part',
     `Only ${part} goes back to before the update, without what was written since.`,
-    post(app(name) + '/rollback', { data: 'restore', only: part.split(',') }),
+    post(`${app(name)}/rollback`, { data: 'restore', only: part.split(',') }),
     { danger: true },
   );
 
@@ -62,7 +64,7 @@ const keepData = (name) =>
   action(
     'Roll back and keep the data',
     `The old version of ${name} starts on the data that the update has changed.`,
-    post(app(name) + '/rollback', { data: 'keep' }),
+    post(`${app(name)}/rollback`, { data: 'keep' }),
     { danger: true },
   );
 
@@ -70,7 +72,7 @@ const restart = (name, index) =>
   action(
     'Restart',
     `${name} gets new containers. Files outside its volumes are lost.`,
-    post(app(name) + '/restart', { index }),
+    post(`${app(name)}/restart`, { index }),
   );
 
 const removeCell = (id) =>
@@ -110,7 +112,8 @@ const placeholders = {
 };
 
 // Each row has a pattern for the arguments of ltc, and a function of the pattern's groups and the context. The first match counts.
-const table = [
+/** @type {[string, Function][]} */
+const rows = [
   ['explain MACHINE(?:/\\d+)?', diagnosis],
   ['logs NAME(?: .*)?', logs],
   ['status NAME(?: .*)?', (name) => link(`Status of ${name}`, `/apps/${name}`)],
@@ -121,7 +124,7 @@ const table = [
   ['rollback NAME --restore-data --only (\\S+)', restorePart],
   ['rollback NAME --keep-data', keepData],
   ['rollback NAME', (name) => linkToForm('Roll back', `/apps/${name}/revisions`)],
-  ['start NAME', (name) => action(`Start ${name}`, 'Its instances start again.', post(app(name) + '/start'))],
+  ['start NAME', (name) => action(`Start ${name}`, 'Its instances start again.', post(`${app(name)}/start`))],
   ['restart NAME', (name) => restart(name)],
   ['restart NAME -i (\\d+)', (name, index) => restart(name, Number(index))],
   ['scale NAME (\\d+)', settings('Change the scale')],
@@ -209,7 +212,10 @@ const table = [
   ['cell remove MACHINE', (id) => forAdmins(removeCell(id))],
   ['brain remove MACHINE', (name) => forAdmins(removeBrain(name))],
   ['cluster feature enable .*', () => forAdmins(link('Features', '/images'))],
-].map(([pattern, make]) => {
+];
+
+/** @type {[RegExp, Function][]} */
+const table = rows.map(([pattern, make]) => {
   const source = pattern.replace(/NAME|MACHINE/g, (word) => placeholders[word]);
   return [new RegExp(`^(?:ltc|lattice) (?:${source})$`), make];
 });

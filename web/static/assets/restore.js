@@ -76,7 +76,7 @@ export const undoRestore = (v, done) =>
     run: async () => {
       const all = await get('/volumes');
       const others = all.filter((o) => o.replaced?.at === v.replaced.at && o.id !== v.id && o.state === 'ORPHAN');
-      await runJob(volumePath(v) + '/undo-restore', { with: others.map((o) => o.id) }, 'cell');
+      await runJob(`${volumePath(v)}/undo-restore`, { with: others.map((o) => o.id) }, 'cell');
       return `Undid the restore of ${names([v, ...others].map((o) => o.replaced.volume))}.`;
     },
     done,
@@ -93,14 +93,14 @@ function run(f, report) {
 }
 
 async function runRollback(snapshot, [first, ...others]) {
-  const set = await runJob(snapshotPath(first, snapshot) + '/rollback', { with: others.map((v) => v.id) }, 'volumes');
+  const set = await runJob(`${snapshotPath(first, snapshot)}/rollback`, { with: others.map((v) => v.id) }, 'volumes');
   return `Rolled back ${set.volumes.join(', ')}.`;
 }
 
 async function runRestore(backups, options, report) {
   const [first, ...others] = backups.map((b) => b.name);
-  const path = `/volume-backups/${encodeURIComponent(first)}/restore`;
-  const result = await runJob(path, { ...options, with: others }, 'cell', report);
+  const request = { ...options, with: others };
+  const result = await runJob(`/volume-backups/${encodeURIComponent(first)}/restore`, request, 'cell', report);
   return `Restored ${names(backups.map((b) => b.volume))} on ${result.cell}.`;
 }
 

@@ -1,4 +1,5 @@
 // The current user: name, role (admin, editor or viewer), projects if limited to some, and info about the brain.
+/** @type {Partial<API.LoginSession> & { info: API.Info, notice?: string }} */
 export const session = { name: '', role: 'viewer', info: null };
 export const mayChange = () => session.role !== 'viewer'; // apps, tasks and volumes
 // fullName adds the user's project to the name of a new app, unless the user has access to the default one.

@@ -5,12 +5,17 @@ import { inProject, lines } from './api.js';
 import { giveColours, takeColour } from './format.js';
 
 export const store = {
-  apps: new Map(), // name → { spec, ids: Set of instances, n: counts by state }
-  cells: new Map(), // id → { spec, ids }
-  instances: new Map(), // id → instance
+  /** @type {Map<string, StoredApp>} */
+  apps: new Map(), // by name; ids are its instances, and n counts them by state
+  /** @type {Map<string, StoredCell>} */
+  cells: new Map(), // by ID
+  /** @type {Map<string, API.LiveInstance>} */
+  instances: new Map(), // by ID
   usage: new Map(), // id of an instance → [bytes of memory, percent of a core, bytes of disk]
   waiting: new Set(), // instances that have no cell
+  /** @type {Partial<API.LatestMetrics>} */
   points: { apps: {}, cells: {} }, // the newest point of each series
+  /** @type {Record<'apps' | 'cells', Map<string, API.MetricsPoint[]>>} */
   trend: { apps: new Map(), cells: new Map() }, // name → recent points, oldest first
   state: 'connecting', // 'live', 'lost'
   complete: false,
@@ -83,7 +88,7 @@ export const upCount = (a) => a.n.running + a.n.unready;
 // hasTerminal reports whether a terminal can be opened in an instance.
 export const hasTerminal = (i) => i.state === 'RUNNING' && (!i.paused || !!i.resumes);
 
-const noCounts = () => ({
+export const noCounts = () => ({
   running: 0,
   sleeping: 0,
   unready: 0,
@@ -152,6 +157,7 @@ function clear() {
 }
 
 // apply merges one event from the brain.
+/** @param {API.LiveState} s */
 export function apply(s) {
   if (s.reset) clear();
   for (const a of s.apps ?? []) appOf(a.name).spec = a;

@@ -7,6 +7,7 @@ import { Failure } from './ui.js';
 import { isWithin, localTime, nearestTimes, parseTime, secondsOf, windowsOf, zoneAt } from './moments.js';
 
 const MIN_LABEL_DISTANCE = 8; // between the numbers of releases, in percent of the timeline
+/** @type {[string, number][]} */
 const zooms = [
   ['All', Infinity],
   ['Last day', 86400],
@@ -34,7 +35,7 @@ export function TimeField({ value, onChange }) {
 
 // TimePicker takes the ranges of an app.Recovery, of which there must be at least one.
 export function TimePicker({ ranges, project, value, onChange }) {
-  const deploys = useLoaded(() => get('/deploys?project=' + encodeURIComponent(project)), [project]);
+  const deploys = useLoaded(() => get(`/deploys?project=${encodeURIComponent(project)}`), [project]);
   const windows = windowsOf(ranges);
   const releases = (deploys.value ?? [])
     .map((d) => ({ ...d, before: secondsOf(d.created_at) - 1 }))

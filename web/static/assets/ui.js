@@ -146,6 +146,7 @@ export function AppState({ a }) {
 }
 
 // Notifications. Screen readers announce them.
+/** @type {(text: string) => void} */
 let say = () => {};
 export function toast(text) {
   say(text);
@@ -171,6 +172,7 @@ export function showError(error) {
 // ask opens a dialog. o has title, body (html), command (the equivalent ltc command),
 // action (the button's label), danger, and run: async (form) → notification. Without run, it only shows o.error.
 // body, command, action and danger may be functions of the form. The button is disabled while o.isComplete(form) is false.
+/** @type {(o: object) => void} */
 let open = () => {};
 export function ask(o) {
   open(o);
@@ -187,7 +189,7 @@ function Ask({ o, done }) {
     [error, setError] = useState(o.error),
     [form, setForm] = useState(o.form ?? {});
   useLayoutEffect(() => {
-    const before = document.activeElement;
+    const before = /** @type {HTMLElement} */ (document.activeElement);
     ref.current.showModal();
     return () => before?.focus?.();
   }, []);

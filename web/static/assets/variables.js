@@ -84,7 +84,7 @@ export function changeVariables(spec, revealed) {
       const added = changed(f)
         .map((v) => v.name.trim())
         .filter((name) => !had.includes(name));
-      const { warnings } = await call('POST', app(spec.name) + '/form', { values: {}, new_variables: added });
+      const { warnings } = await call('POST', `${app(spec.name)}/form`, { values: {}, new_variables: added });
       if (warnings) warn(warnings.join('\n'));
 
       const { app: now } = await get(app(spec.name)),

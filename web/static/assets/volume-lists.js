@@ -2,7 +2,9 @@
 import { projectOf } from './store.js';
 import { volumeName } from './format.js';
 
-export const volumePath = (v) => '/volumes/' + encodeURIComponent(v.id);
+/** @returns {`/volumes/${string}`} */
+export const volumePath = (v) => `/volumes/${encodeURIComponent(v.id)}`;
+/** @returns {`/volumes/${string}/snapshots/${string}`} */
 export const snapshotPath = (v, snapshot) => `${volumePath(v)}/snapshots/${encodeURIComponent(snapshot.name)}`;
 export const volumeNames = (volumes) => volumes.map(volumeName).join(', ');
 export const projectOfVolume = (v) => v.project ?? projectOf(v.app);

@@ -73,7 +73,7 @@ const flagsOf = ({ set, inherit }) =>
     ...inherit.map((flag) => `--${flag} inherit`),
   ].join(' ');
 
-function edit({ subject, argument, scope, current, proposed, canInherit, note, done }) {
+function edit({ subject, argument, scope, current, proposed = {}, canInherit = false, note, done }) {
   const before = { ...off, keep_snapshots: '', ...current };
   const options = (f) => flagsOf(changeOf(f, before));
   let refused; // the options that the brain has refused because they would delete snapshots
@@ -149,8 +149,8 @@ function Settings({ f, s }) {
 
 // failOver says what would be lost if a copy took over from a volume's cell, and offers to do that.
 export async function failOver(v, done) {
-  const path = volumePath(v) + '/failover';
-  const plan = await get(path).catch(showError);
+  const path = /** @type {const} */ (`${volumePath(v)}/failover`);
+  const plan = await get(path).catch((err) => void showError(err));
   if (!plan) return;
   askJob({
     title: `Fail over to ${plan.to}?`,

@@ -5,6 +5,11 @@ import { poll } from './poll.js';
 
 // useWatched returns the newest value of a path, undefined at first, and the state
 // of the connection: 'connecting', 'live', 'lost', or an error message.
+/**
+ * @template {string} P
+ * @param {Path<'GET', P>} path
+ * @returns {[Streamed<'GET', P> | undefined, string]}
+ */
 export function useWatched(path) {
   const [value, set] = useState(),
     [state, setState] = useState('connecting');
@@ -12,7 +17,7 @@ export function useWatched(path) {
     const ctl = new AbortController();
     set(undefined);
     follow(
-      () => path + '?watch=true',
+      () => /** @type {typeof path} */ (path + '?watch=true'),
       ctl.signal,
       (list) => set(list.at(-1)),
       setState,
@@ -23,6 +28,11 @@ export function useWatched(path) {
 }
 
 // usePolled returns { value, error } of a path, which it asks for every few seconds, and a function that asks at once.
+/**
+ * @template {string} P
+ * @param {Path<'GET', P>} path
+ * @returns {[{ value?: Reply<'GET', P>, error?: string }, () => void]}
+ */
 export function usePolled(path, interval = 5000) {
   const [got, set] = useState({}),
     [round, setRound] = useState(0);

@@ -8,6 +8,11 @@ import { split } from './people.js';
 
 const isNamedToken = () => session.name.includes('/');
 
+/**
+ * @template {string} P
+ * @param {Path<'GET', P>} path
+ * @returns {[Reply<'GET', P> | null, () => Promise<void>]}
+ */
 function useList(path) {
   const [list, set] = useState(null),
     load = () => get(path).then(set, (e) => toast(e.message));
@@ -80,6 +85,7 @@ function Tokens({ show }) {
       run: async (f) => {
         const ttl = f.days ? `${24 * f.days}h` : undefined;
         const role = f.readOnly ? 'viewer' : undefined;
+        /** @type {API.NamedTokenRequest} */
         const request = { name: f.name, role, projects: split(f.projects), ttl, previews: f.previews };
         show(await call('POST', '/named-tokens', request));
         load();
@@ -92,7 +98,7 @@ function Tokens({ show }) {
       danger: true,
       command: `ltc token remove ${t.user}/${t.name}`,
       body: html`<p>The token stops working at once. The apps that it has deployed keep running.</p>`,
-      run: () => call('DELETE', '/named-tokens/' + t.id).then(() => void load()),
+      run: () => call('DELETE', `/named-tokens/${t.id}`).then(() => void load()),
     });
   const columns = {
     Name: (t) => html`<b>${t.user === session.name ? t.name : `${t.user}/${t.name}`}</b>`,
@@ -140,7 +146,7 @@ function Keys() {
       danger: true,
       command: `ltc ssh-key remove ${uniqueName(k)}`,
       body: html`<p>Its open connections end at once.</p>`,
-      run: () => call('DELETE', '/ssh-keys/' + encodeURIComponent(uniqueName(k))).then(() => void load()),
+      run: () => call('DELETE', `/ssh-keys/${encodeURIComponent(uniqueName(k))}`).then(() => void load()),
     });
   const columns = {
     Name: (k) => html`<b>${k.name}</b>`,

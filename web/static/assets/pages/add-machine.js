@@ -86,7 +86,7 @@ function OpenToken({ token, done }) {
       danger: true,
       command: `ltc token remove ${token.id}`,
       body: html`<p>No machine can join with it any more. Machines that have joined stay.</p>`,
-      run: () => call('DELETE', '/tokens/' + token.id).then(done),
+      run: () => call('DELETE', `/tokens/${token.id}`).then(done),
     });
   const kind = token.brain ? 'brain' : 'cell';
   return html`<tr>

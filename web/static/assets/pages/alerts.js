@@ -10,7 +10,7 @@ import { count, moment, shell, since } from '../format.js';
 
 const SHOWN = 5; // on the first page
 
-const silencedLast = (list = []) => list.toSorted((a, b) => !!a.silenced_until - !!b.silenced_until);
+const silencedLast = (list = []) => list.toSorted((a, b) => Number(!!a.silenced_until) - Number(!!b.silenced_until));
 const mayManage = (x) => (x.project ? mayChange() : isAdmin());
 
 const silence = (a, done) =>
@@ -36,7 +36,7 @@ const silence = (a, done) =>
       await call('POST', '/silences', {
         match: a.id,
         project: a.project,
-        until: new Date(Date.now() + f.hours * 3600e3),
+        until: new Date(Date.now() + f.hours * 3600e3).toJSON(),
       });
       done();
       return `The alert is silenced for ${count(+f.hours, 'hour')}.`;
@@ -135,9 +135,10 @@ const addReceiver = (done) =>
   });
 
 function Receiver({ r, done }) {
-  const path = '/alert-receivers/' + encodeURIComponent(r.name);
+  /** @type {`/alert-receivers/${string}`} */
+  const path = `/alert-receivers/${encodeURIComponent(r.name)}`;
   const test = () =>
-    call('POST', path + '/test').then(
+    call('POST', `${path}/test`).then(
       () => toast(`A test message was sent to ${r.name}.`),
       (e) => toast(e.message),
     );
@@ -164,7 +165,7 @@ function Receiver({ r, done }) {
 }
 
 function Silence({ s, done }) {
-  const end = () => call('DELETE', '/silences/' + encodeURIComponent(s.id)).then(done, (e) => toast(e.message));
+  const end = () => call('DELETE', `/silences/${encodeURIComponent(s.id)}`).then(done, (e) => toast(e.message));
   return html`<tr>
     <td><b>${s.match || 'all alerts'}</b>${s.project && ` in ${s.project}`}</td>
     <td class="nowrap">${moment(s.until)}</td>

@@ -58,7 +58,7 @@ export function App({ name, tab = '' }) {
 function Actions({ spec }) {
   const start = () => act.start(spec).then(() => toast(`${spec.name} is starting.`), showError);
   const unpause = () =>
-    call('POST', app(spec.name) + '/orders', { action: 'unpause' }).then(
+    call('POST', `${app(spec.name)}/orders`, { action: 'unpause' }).then(
       () => toast(`${spec.name} continues.`),
       showError,
     );
@@ -76,6 +76,7 @@ function Actions({ spec }) {
 const hasRecovered = (a) => a.spec.rollout?.state === 'FAILED' && summary(a)[0] === 'ok';
 
 // dataNote says what a failed update means for the app's volumes.
+/** @param {API.LiveApp} spec */
 function dataNote({ name, instances, rollout: { data = {} } }) {
   if (data.guarded && data.pending?.[0] < instances)
     return `If the update has changed its volumes, it waits for "ltc rollback ${name} --restore-data" or "--keep-data".`;
@@ -87,7 +88,7 @@ function Rollout({ spec }) {
   const r = spec.rollout;
   if (!r || r.state === 'DONE') return null;
   const promote = () =>
-    call('POST', app(spec.name) + '/promote').then(() => toast('The canary is promoted.'), showError);
+    call('POST', `${app(spec.name)}/promote`).then(() => toast('The canary is promoted.'), showError);
   const text =
     r.state === 'RUNNING'
       ? `Updating from revision ${r.from} to ${r.to}.`

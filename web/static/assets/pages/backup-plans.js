@@ -20,6 +20,7 @@ const rulesOf = (plan) => retention.filter(([key]) => plan[key] > 0);
 const subjectOf = ({ project, volume }) => (volume ? volumeName(volume) : (project ?? 'the cluster'));
 
 // commandOf returns the command that backs up a scope with the options in a form.
+/** @param {{ project?: string, volume?: API.VolumeStatus }} scope @param {{ stop?: boolean, max_pause?: string }} [options] */
 function commandOf({ project, volume }, { stop, max_pause } = {}) {
   const whole = project ? '--project ' + project : '--cluster';
   const parts = [volume ? volumeName(volume) : whole, stop && '--stop', max_pause && '--max-pause ' + shell(max_pause)];
@@ -75,7 +76,7 @@ async function savePlan({ project, cluster, volume }, plan) {
 
   const found = (await get('/volumes')).find((v) => isCurrent(v) && volumeName(v) === volumeName(volume));
   if (!found) throw new Error(`The volume ${volumeName(volume)} no longer exists.`);
-  return call('PUT', volumePath(found) + '/backups', plan);
+  return call('PUT', `${volumePath(found)}/backups`, plan);
 }
 
 const optionsOf = (f) => ({ stop: f.stop, max_pause: f.max_pause?.trim() || undefined });

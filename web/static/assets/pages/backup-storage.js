@@ -61,6 +61,7 @@ function download(passphrase) {
 }
 
 // choosePassphrase sets or changes the passphrase, once the user has entered a saved copy. next opens the following dialog.
+/** @param {{ isChange?: boolean, done: () => void, next?: () => void }} options */
 export function choosePassphrase({ isChange, done, next }) {
   askJob({
     title: isChange ? 'Change the backup passphrase' : 'Save your backup passphrase',

@@ -196,7 +196,7 @@ function remove(backups, done) {
     run: async (f) => {
       checkTyped(f, 'delete');
       for (const backup of left) {
-        await call('DELETE', '/volume-backups/' + encodeURIComponent(backup.name));
+        await call('DELETE', `/volume-backups/${encodeURIComponent(backup.name)}`);
         left.delete(backup);
       }
       return 'The backup was deleted.';

@@ -5,7 +5,8 @@ import { Commit, Field, Icon, Section, Table, ask } from '../ui.js';
 import { verbatim } from '../variables.js';
 import { moment, shell, since } from '../format.js';
 
-const pathOf = (name) => '/catalogs/' + encodeURIComponent(name);
+/** @returns {`/catalogs/${string}`} */
+const pathOf = (name) => `/catalogs/${encodeURIComponent(name)}`;
 const suggestion = { name: 'dokploy', url: 'https://github.com/Dokploy/templates' };
 
 export function AddCatalog({ isFirst, done }) {
@@ -89,7 +90,7 @@ const update = ({ name, url }, done) =>
     command: 'ltc catalog update ' + shell(name),
     body: html`<p class="wrap">This fetches the newest templates from ${url}. No project changes.</p>`,
     run: async () => {
-      await call('POST', pathOf(name) + '/update');
+      await call('POST', `${pathOf(name)}/update`);
       done();
       return `Updated the catalogue ${name}.`;
     },

@@ -18,7 +18,7 @@ export function Catalog() {
   const [search, setSearch] = useState('');
   const [{ value: catalogs, error: catalogsError }, loadCatalogs] = usePolled('/catalogs', RARELY);
   const [{ value: templates, error }, loadTemplates] = usePolled(
-    '/templates?' + new URLSearchParams({ search }),
+    `/templates?${new URLSearchParams({ search })}`,
     RARELY,
   );
   const load = () => {

@@ -18,7 +18,7 @@ export function ProjectData({ project }) {
   if (!all || !own) return error ? html`<${Failure} error=${error} />` : html`<p class="muted">Loading…</p>`;
 
   const parent = own.fork?.parent;
-  const volumes = all.toSorted((a, b) => isActive(b) - isActive(a));
+  const volumes = all.toSorted((a, b) => Number(isActive(b)) - Number(isActive(a)));
   const hasSettings = !parent && volumes.length > 0;
   const settings = html`<button onClick=${() => changeProjectVolumeSettings(project, load)}>
     Snapshots and copies

@@ -35,7 +35,7 @@ export function Databases({ project }) {
 function Database({ service, done }) {
   const { name, server } = service;
   const [isOpen, setOpen] = useState(false);
-  const [progress, setProgress] = useState({ steps: [] }); // of an upgrade, a restore or a rollback
+  const [progress, setProgress] = useState({ steps: [], running: false }); // of an upgrade, a restore or a rollback
   const isBusy = Boolean(progress.running) || ['upgrading', 'restoring'].includes(server.state);
   const report = (next) => {
     setProgress(next);
@@ -173,7 +173,8 @@ function Progress({ steps, running, error, outcome }) {
 
 function Connection({ service: { name, url_variable } }) {
   const [url, setURL] = useState('');
-  const reveal = () => get(act.servicePath(name)).then(({ credentials }) => setURL(credentials.uri), showError);
+  const reveal = () =>
+    get(act.servicePath(name)).then(({ credentials }) => setURL(String(credentials.uri ?? '')), showError);
   return html`<div class="connection stack fit tight">
     <h3>From an app in this project</h3>
     <div class="row">

@@ -49,7 +49,7 @@ const sources = {
         variables: valuesOf(form.variables),
       };
     },
-    plan: (body, { form }) => call('PUT', repositoryPath(form.project) + '?dry_run=true', body),
+    plan: (body, { form }) => call('PUT', `${repositoryPath(form.project)}?dry_run=true`, body),
     async apply(body, { form, stored }) {
       let r = await call('PUT', repositoryPath(form.project), body);
       for (let i = 0; i < 20 && !r.deploy && !r.done && !r.problem; i++) {

@@ -22,7 +22,8 @@ const triggers = {
 const RETRY = 2000; // milliseconds
 
 export const pageOf = (project, id) => `/projects/${project}/deploys/${encodeURIComponent(id)}`;
-const pathOf = (id) => '/deploys/' + encodeURIComponent(id);
+/** @returns {`/deploys/${string}`} */
+const pathOf = (id) => `/deploys/${encodeURIComponent(id)}`;
 const State = ({ d }) => html`<span class="tag ${kinds[d.state] ?? ''}"><span class="dot"></span>${d.state}</span>`;
 const took = (d) => since(d.created_at, d.ended_at);
 const show = (d) => go(pageOf(d.project, d.id));
@@ -43,7 +44,7 @@ function isSuperseded(d, list) {
 
 // Deploys lists a project's deploys. With last, it is a section with only so many, or nothing if there are none.
 export function Deploys({ project, last }) {
-  const [{ value: list, error }] = usePolled('/deploys?project=' + encodeURIComponent(project), 3000);
+  const [{ value: list, error }] = usePolled(`/deploys?project=${encodeURIComponent(project)}`, 3000);
   if (error && !list) return html`<div class="note bad section" role="alert">${error}</div>`;
   if (last && !list?.length) return null;
   if (!list) return html`<p class="muted">Loading…</p>`;
@@ -113,10 +114,11 @@ function Title({ d }) {
 // useOutput returns { deploy, text, error }, and follows the deploy until it has ended, also across a failover.
 // A viewer gets no text.
 function useOutput(id) {
-  const [got, set] = useState({ text: '' });
+  const [got, set] = useState(/** @type {Partial<API.ReleaseOutput> & { error?: string }} */ ({ text: '' }));
   useEffect(() => {
     const ctl = new AbortController(),
       pause = () => new Promise((done) => setTimeout(done, RETRY)).then(() => whenVisible(ctl.signal));
+    /** @returns {Promise<Partial<API.ReleaseOutput>>} */
     const next = async (offset) =>
       mayChange()
         ? get(`${pathOf(id)}/output?offset=${offset ?? 0}&wait=${offset !== undefined}`, ctl.signal)
@@ -149,7 +151,7 @@ const cancel = (d) =>
     danger: true,
     body: html`<p>Updates that have begun are rolled back.</p>`,
     run: async () => {
-      await call('POST', pathOf(d.id) + '/cancel');
+      await call('POST', `${pathOf(d.id)}/cancel`);
     },
   });
 
@@ -162,7 +164,7 @@ export function OneDeploy({ id }) {
 }
 
 function Release({ d, text }) {
-  const [{ value: list = [] }] = usePolled('/deploys?project=' + d.project);
+  const [{ value: list = [] }] = usePolled(`/deploys?project=${d.project}`);
   const canCompare = mayChange() && isRelease(d);
   const draftPage = d.error && draftPageOf(d.id);
   return html`<div class="row release-head">

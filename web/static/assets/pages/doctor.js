@@ -76,8 +76,10 @@ function Report({ findings, done }) {
     </details>`;
 }
 
+/** @typedef {{ findings?: API.Finding[], at?: number, error?: string, busy?: boolean }} Checkup */
+
 export function Doctor() {
-  const [{ findings, at, error, busy }, setState] = useState({ busy: true });
+  const [{ findings, at, error, busy }, setState] = useState(/** @type {Checkup} */ ({ busy: true }));
 
   // The checks open connections between all cells, so they only run on request.
   const check = () => {

@@ -129,7 +129,7 @@ function MissingRecords({ hosts }) {
 
 // changeRoutes updates an app as the flags in values would. warn gets any warnings first, and may throw to cancel.
 async function changeRoutes(name, values, warn = toast) {
-  const draft = await call('POST', app(name) + '/form', { values });
+  const draft = await call('POST', `${app(name)}/form`, { values });
   if (draft.errors) throw new Error(messagesOf(draft.errors));
   if (draft.warnings) warn(draft.warnings.join('\n'));
   await call('PUT', app(name), { app: draft.app });
@@ -241,7 +241,7 @@ function allow(project, done) {
     body: (f, set) =>
       html`<${Field} f=${f} s=${set} name="domain" label="Domain" placeholder="example.com" required />`,
     run: async (f) => {
-      await call('PATCH', '/projects/' + project, { add_domains: [f.domain.trim()] });
+      await call('PATCH', `/projects/${project}`, { add_domains: [f.domain.trim()] });
       done();
       return `The editors of ${project} can now use ${f.domain.trim()}.`;
     },
@@ -256,7 +256,7 @@ function withdraw(project, domain, done) {
     command: `ltc project remove-domain ${project} ${domain}`,
     body: html`<p>Editors can no longer add host names in this domain. Services keep their existing names.</p>`,
     run: async () => {
-      await call('PATCH', '/projects/' + project, { remove_domains: [domain] });
+      await call('PATCH', `/projects/${project}`, { remove_domains: [domain] });
       done();
       return `${domain} was withdrawn.`;
     },

@@ -6,6 +6,7 @@ import { AppCommand, Schedule, appNames, askJob, runJob, scheduleText, scriptOf 
 import { isAdmin, mayChange } from '../session.js';
 import { moment, shell } from '../format.js';
 
+/** @returns {`/projects/${string}/drill`} */
 const drillPath = (project) => `/projects/${project}/drill`;
 const drillCommand = (project) => 'ltc volume backups drill --project ' + project;
 

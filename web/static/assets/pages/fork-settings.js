@@ -35,6 +35,7 @@ export function ForkSettings({ project, settings, load }) {
 // changeOf returns only what the user has changed, other than the values of variables.
 function changeOf(f, before) {
   const isKept = (name) => f.variables.some((v) => v.name.trim() === name);
+  /** @type {API.ForkSettingsChange} */
   const change = { unset: before.variables.map((v) => v.name).filter((name) => !isKept(name)) };
   if (f.scrub !== before.scrub) change.scrub = f.scrub.filter((c) => scriptOf(c).trim());
   if (f.skip !== before.skip)
@@ -47,6 +48,7 @@ function changeOf(f, before) {
   return change;
 }
 
+/** @param {string} project @param {object[]} variables @param {API.ForkSettingsChange} change */
 function commandOf(project, variables, { unset, scrub, skip, allow, rehearse }) {
   const scripts = scrub?.map((c) => `${c.app}=${scriptOf(c)}`);
   const parts = [

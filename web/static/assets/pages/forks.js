@@ -47,7 +47,7 @@ export function Forks({ project }) {
 }
 
 function Lists({ project, settings, loadSettings }) {
-  const [{ value: all, error }, load] = usePolled('/forks?parent=' + project, FORK_POLL_MS);
+  const [{ value: all, error }, load] = usePolled(`/forks?parent=${project}`, FORK_POLL_MS);
   const forks = all ?? [];
   const listed = forks.filter((f) => f.purpose !== 'preview');
   const button =

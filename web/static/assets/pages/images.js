@@ -109,7 +109,7 @@ const toggle = (f, done) =>
         }
       </p>`,
     run: async () => {
-      await call('PUT', '/features/' + encodeURIComponent(f.name), { enabled: !f.enabled });
+      await call('PUT', `/features/${encodeURIComponent(f.name)}`, { enabled: !f.enabled });
       done();
       return `${f.name} is ${f.enabled ? 'disabled' : 'enabled'}.`;
     },

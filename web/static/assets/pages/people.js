@@ -60,6 +60,7 @@ function AffectedWork({ name, rights }) {
   const [plan, setPlan] = useState({});
   useEffect(() => {
     let isCurrent = true;
+    /** @type {`/users/${string}?dry_run=true`} */
     const path = `/users/${name}?dry_run=true`;
     const request = rights ? call('PUT', path, { rights }) : call('DELETE', path);
     request.catch((e) => ({ error: e.message })).then((result) => isCurrent && setPlan(result));
@@ -173,7 +174,7 @@ function Users() {
         <${AffectedWork} name=${u.name} />
         <p>Apps, volumes and backup plans stay.</p>`,
       run: async () => {
-        await call('DELETE', '/users/' + u.name);
+        await call('DELETE', `/users/${u.name}`);
         load();
         return `${u.name} was removed.`;
       },
@@ -191,7 +192,7 @@ function Users() {
           <p>Any sessions that ${u.name} has open end immediately.</p>
           <${AffectedWork} name=${u.name} rights=${rightsOf(f)} />`,
       run: async (f) => {
-        await call('PUT', '/users/' + u.name, { rights: rightsOf(f) });
+        await call('PUT', `/users/${u.name}`, { rights: rightsOf(f) });
         load();
       },
     });
@@ -202,7 +203,7 @@ function Users() {
       command: `ltc user token ${u.name}`,
       body: html`<p>The old token stops working at once, and ${u.name} is logged out everywhere.</p>`,
       run: async () => {
-        setToken(await call('PUT', '/users/' + u.name, {}));
+        setToken(await call('PUT', `/users/${u.name}`, {}));
         load();
       },
     });

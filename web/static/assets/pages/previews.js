@@ -13,11 +13,12 @@ import { saveForkSettings } from './fork-settings.js';
 import { repositoryPath } from './repository.js';
 
 const severities = { ready: 'ok', failed: 'bad', deploying: 'warn', waiting: 'warn', skipped: 'warn' };
+/** @returns {`/projects/${string}/previews`} */
 const previewsPath = (project) => `/projects/${project}/previews`;
 const enableCommand = (project, branches) => ['ltc preview enable', project, ...branches.map(shell)].join(' ');
 
 // sync makes the brain read the branches now, instead of at the repository's interval.
-const sync = (project) => call('POST', repositoryPath(project) + '/sync').catch(showError);
+const sync = (project) => call('POST', `${repositoryPath(project)}/sync`).catch(showError);
 
 // Previews lists a project's previews. forks are all its forks, and settings its settings for previews.
 export function Previews({ project, forks, settings, loadSettings }) {
@@ -247,8 +248,9 @@ function createFromFile({ project, settings, load }) {
 
 // composeFileOf returns a project's current Compose file, or '' if it has none that the user can deploy from here.
 async function composeFileOf(project) {
-  for (const release of currentReleases(await get('/deploys?project=' + project))) {
-    const { files, read_only } = await get(`/deploys/${release.id}/files`).catch(() => ({})); // it is only a suggestion
+  for (const release of currentReleases(await get(`/deploys?project=${project}`))) {
+    const unknown = /** @type {API.ReleaseFiles} */ ({}); // it is only a suggestion
+    const { files, read_only } = await get(`/deploys/${release.id}/files`).catch(() => unknown);
     if (!read_only && files?.['compose.yaml']) return files['compose.yaml'];
   }
   return '';

@@ -65,6 +65,7 @@ const start = (project) =>
     },
   });
 
+/** @param {string} project @param {API.ProjectContents} contents */
 function remove(project, { apps, tasks, schedules, repository, volumes = {} }) {
   const volumeNames = Object.values(volumes).sort();
   const parts = [

@@ -48,7 +48,8 @@ export function ProjectPermissions({ settings, repositories, load }) {
 }
 
 function change(project, repository, had, done) {
-  const added = (form) => Object.keys(descriptions).filter((p) => form[p] && !had.includes(p));
+  const all = /** @type {API.Permission[]} */ (Object.keys(descriptions));
+  const added = (form) => all.filter((p) => form[p] && !had.includes(p));
   const removed = (form) => had.filter((p) => !form[p]);
   const flag = repository ? ' --repository ' + shell(repository) : '';
   const command = (verb, list) =>
@@ -68,7 +69,7 @@ function change(project, repository, had, done) {
         </div>
         <span class="wrap">Only grant these if you trust ${trusted}. Existing apps keep what they already use.</span>`,
     run: async (form) => {
-      await call('PATCH', '/projects/' + project, { allow: added(form), disallow: removed(form), repository });
+      await call('PATCH', `/projects/${project}`, { allow: added(form), disallow: removed(form), repository });
       done();
       return 'Saved the permissions.';
     },

@@ -12,7 +12,7 @@ import { ProjectAccess } from './people.js';
 
 export function ProjectSettings({ project, apps }) {
   const [{ value: settings, error }, load] = usePolled(projectPath(project));
-  const [{ value: deploys = [] }] = usePolled('/deploys?project=' + project, 30000);
+  const [{ value: deploys = [] }] = usePolled(`/deploys?project=${project}`, 30000);
   const repositories = deploys.map((d) => d.repository).filter(Boolean);
 
   return html`<${Failure} error=${error} />

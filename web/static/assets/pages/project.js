@@ -145,6 +145,7 @@ function Service({ a, needs }) {
 }
 
 // Follows says which tags an app follows, and why a new version isn't deployed.
+/** @param {{ spec: API.LiveApp }} props */
 function Follows({ spec: { follow, following: { inherited, available, held, skipped, error } = {} } }) {
   const { tags, window, notify } = (follow?.tags ? follow : inherited) ?? {};
   if (!tags || tags === 'off') return null;

@@ -83,7 +83,7 @@ function changeQuota(project, load) {
         <p>Lowering a quota doesn't stop running instances.</p>`,
     run: async (f) => {
       const quota = Object.fromEntries(fields.map((r) => [r.key, f[r.key] === '' ? noLimit : Number(f[r.key])]));
-      await call('PATCH', '/projects/' + encodeURIComponent(project.name), { quota });
+      await call('PATCH', `/projects/${encodeURIComponent(project.name)}`, { quota });
       load();
     },
   });
@@ -120,7 +120,7 @@ function changeDomains(project, load) {
         </p>`,
     run: async (f) => {
       const change = { add_domains: added(f), remove_domains: removed(f) };
-      await call('PATCH', '/projects/' + encodeURIComponent(project.name), change);
+      await call('PATCH', `/projects/${encodeURIComponent(project.name)}`, change);
       load();
     },
   });

@@ -31,8 +31,9 @@ export function ReleaseChanges({ release, list }) {
 }
 
 function Comparison({ from, to }) {
-  const paths = [`${to.id}/changes?from=${from.number}`, `${from.id}/files`, `${to.id}/files`];
-  const { value, error } = useLoaded(() => Promise.all(paths.map((path) => get('/deploys/' + path))), []);
+  const filesOf = (release) => get(`/deploys/${release.id}/files`);
+  const load = () => Promise.all([get(`/deploys/${to.id}/changes?from=${from.number}`), filesOf(from), filesOf(to)]);
+  const { value, error } = useLoaded(load, []);
   if (error) return html`<${Failure} error=${error} />`;
   if (!value) return html`<p class="muted">Loading…</p>`;
 

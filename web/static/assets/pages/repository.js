@@ -7,7 +7,8 @@ import { mayChange, session } from '../session.js';
 import { since } from '../format.js';
 import { pageOf } from './deploys.js';
 
-export const repositoryPath = (project) => '/repositories/' + encodeURIComponent(project);
+/** @returns {`/repositories/${string}`} */
+export const repositoryPath = (project) => `/repositories/${encodeURIComponent(project)}`;
 
 // Source shows the repository that a project follows, or else how to push to it.
 export function Source({ project }) {
@@ -67,7 +68,7 @@ const resetSettings = (r, done) =>
       files. The remaining routes keep their passwords and allow lists.
     </p>`,
     run: async () => {
-      await call('POST', repositoryPath(r.project) + '/sync?reset=true');
+      await call('POST', `${repositoryPath(r.project)}/sync?reset=true`);
       done();
       return `${r.project} is being deployed.`;
     },
@@ -77,8 +78,8 @@ function Repository({ r, load }) {
   const [webhook, setWebhook] = useState(),
     path = repositoryPath(r.project),
     failed = showError;
-  const sync = () => call('POST', path + '/sync').then(load, failed),
-    reveal = () => get(path + '/webhook').then(setWebhook, failed),
+  const sync = () => call('POST', `${path}/sync`).then(load, failed),
+    reveal = () => get(`${path}/webhook`).then(setWebhook, failed),
     commit = r.commit && html`<${Commit} hash=${r.commit} />`;
   const rows = [
     ['URL', r.url],

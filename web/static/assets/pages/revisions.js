@@ -9,7 +9,7 @@ export function Revisions({ spec }) {
   const [list, set] = useState(null),
     [error, setError] = useState('');
   useEffect(() => {
-    get(app(spec.name) + '/revisions').then(set, (e) => setError(e.message));
+    get(`${app(spec.name)}/revisions`).then(set, (e) => setError(e.message));
   }, [spec.name, spec.revision, spec.rollout?.state]);
   if (error) return html`<div class="note bad" role="alert">${error}</div>`;
   if (!list) return html`<p class="muted">Loading…</p>`;

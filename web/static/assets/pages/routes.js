@@ -44,7 +44,7 @@ function useCertificates(routeCount) {
 // certificateState returns the severity, a short name and an explanation.
 export function certificateState({ source, expires_at, error }) {
   const until = expires_at && 'Valid until ' + moment(expires_at);
-  const kind = new Date(expires_at) < Date.now() ? 'bad' : 'ok';
+  const kind = Date.parse(expires_at) < Date.now() ? 'bad' : 'ok';
   if (source === 'file') return [kind, 'your own', until];
   if (source === 'acme' && until) return [kind, 'ACME', until];
   if (source === 'acme' && error) return ['bad', 'ACME failed', error];

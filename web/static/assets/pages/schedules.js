@@ -13,7 +13,7 @@ const remove = (s) =>
     command: `ltc schedule remove ${s.name}`,
     body: html`<p>It starts no more tasks. Tasks it has started are kept.</p>`,
     run: async () => {
-      await call('DELETE', '/schedules/' + encodeURIComponent(s.name));
+      await call('DELETE', `/schedules/${encodeURIComponent(s.name)}`);
       return `${s.name} was removed.`;
     },
   });

@@ -8,7 +8,8 @@ import { verbatim } from '../variables.js';
 import { mayChange } from '../session.js';
 import { moment, shell, since } from '../format.js';
 
-const pathOf = (name) => '/secrets/' + encodeURIComponent(name);
+/** @returns {`/secrets/${string}`} */
+const pathOf = (name) => `/secrets/${encodeURIComponent(name)}`;
 const base64 = (text) => btoa(Array.from(new TextEncoder().encode(text), (byte) => String.fromCharCode(byte)).join(''));
 
 export function Secrets({ project }) {

@@ -15,20 +15,26 @@ export function Settings({ spec }) {
 }
 
 // useAppDetail returns { value, error } of a path below an app, and loads it again whenever the app changes.
+/**
+ * @template {string} P
+ * @param {API.LiveApp} spec
+ * @param {Path<'GET', P>} path
+ * @returns {{ value?: Reply<'GET', P>, error?: string }}
+ */
 function useAppDetail(spec, path) {
-  const [result, reload] = usePolled(app(spec.name) + path, 30000);
+  const [result, reload] = usePolled(path, 30000);
   useEffect(reload, [JSON.stringify(spec)]);
   return result;
 }
 
 function SettingsForm({ spec }) {
-  const { value: fields, error } = useAppDetail(spec, '/form');
+  const { value: fields, error } = useAppDetail(spec, `${app(spec.name)}/form`);
   const [edits, setEdits] = useState({}); // by field: the typed text, and the value that the user saw before
   const eachEdit = (key) => Object.fromEntries(Object.entries(edits).map(([name, edit]) => [name, edit[key]]));
   const isEdited = Object.keys(edits).length > 0;
   const body = isEdited ? { values: eachEdit('text'), seen: eachEdit('seen') } : null;
 
-  const { draft, failure, busy, submit } = useDraft(app(spec.name) + '/form', body, async (fresh) => {
+  const { draft, failure, busy, submit } = useDraft(`${app(spec.name)}/form`, body, async (fresh) => {
     if (fresh.changes) await call('PUT', app(spec.name), { app: fresh.app });
     setEdits({});
     toast(fresh.changes ? `The settings of ${spec.name} were saved.` : 'Nothing has changed.');
@@ -116,7 +122,7 @@ function Environment({ spec }) {
 }
 
 function AllSettings({ spec }) {
-  const { value: settings = [], error } = useAppDetail(spec, '/settings');
+  const { value: settings = [], error } = useAppDetail(spec, `${app(spec.name)}/settings`);
   const rows = [
     ...settings.map(({ label, lines }) => [label, lines.map((text) => line(label, text))]),
     ['Revision', spec.revision],

@@ -120,7 +120,7 @@ function take(volumes, warn, done) {
         ${others.length > 0 && 'The apps pause briefly, so that all volumes show the same moment.'}
       </p>`,
     run: async () => {
-      const set = await runJob(volumePath(first) + '/snapshots', { with: others.map((v) => v.id) }, 'volumes');
+      const set = await runJob(`${volumePath(first)}/snapshots`, { with: others.map((v) => v.id) }, 'volumes');
       warn(set.warnings ?? []);
       return `Took a snapshot of ${set.volumes.join(', ')}.`;
     },

@@ -7,7 +7,8 @@ import { fullName, mayChange } from '../session.js';
 import { bytes, moment, shortDigests, since } from '../format.js';
 import { useWatched } from '../watched.js';
 
-export const taskPath = (name) => '/tasks/' + encodeURIComponent(name);
+/** @returns {`/tasks/${string}`} */
+export const taskPath = (name) => `/tasks/${encodeURIComponent(name)}`;
 
 export function taskState(t) {
   if (t.state === 'COMPLETED')
@@ -25,7 +26,7 @@ export function TaskState({ t }) {
 }
 
 const took = (t) =>
-  !t.started_at ? '–' : t.ended_at ? seconds(new Date(t.ended_at) - new Date(t.started_at)) : since(t.started_at);
+  !t.started_at ? '–' : t.ended_at ? seconds(Date.parse(t.ended_at) - Date.parse(t.started_at)) : since(t.started_at);
 const seconds = (ms) => (ms < 60000 ? (ms / 1000).toFixed(1) + ' s' : Math.round(ms / 60000) + ' min');
 
 const cancel = (t) =>
@@ -36,7 +37,7 @@ const cancel = (t) =>
     command: `ltc task cancel ${t.name}`,
     body: html`<p>If it's running, it stops. It is not retried. Its log stays.</p>`,
     run: async () => {
-      await call('POST', taskPath(t.name) + '/cancel');
+      await call('POST', `${taskPath(t.name)}/cancel`);
       return `${t.name} is cancelled.`;
     },
   });

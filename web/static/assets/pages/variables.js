@@ -12,7 +12,7 @@ export function ProjectVariables({ project }) {
   const [{ value: list, error }, load] = usePolled(inProject('/variables', project));
   const [revealed, setRevealed] = useState();
   const hide = () => setRevealed(undefined);
-  const reveal = () => get('/variables/' + project).then(setRevealed, (err) => toast(err.message));
+  const reveal = () => get(`/variables/${project}`).then(setRevealed, (err) => toast(err.message));
   const edit = () => {
     hide();
     change(project, [...new Set(list.map((v) => v.name))], load);
@@ -94,7 +94,7 @@ function change(project, had, done) {
     run: async (f) => {
       const body = { set: valuesOf(f.list), unset: removed(f), no_deploy: !f.deploy };
       if (!changed(f).length && !removed(f).length) return 'Nothing has changed.';
-      const [release] = await call('PATCH', '/variables/' + encodeURIComponent(project), body);
+      const [release] = await call('PATCH', `/variables/${encodeURIComponent(project)}`, body);
       done();
       if (!release) return 'The next deploy uses the new variables.';
       go(pageOf(project, release.id));

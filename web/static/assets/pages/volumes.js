@@ -69,7 +69,7 @@ const OLD_COPY_MS = 60000;
 
 function Copies({ v }) {
   return html`${v.copy_status?.map((c) => {
-      const behind = !c.current_at || Date.now() - new Date(c.current_at) > OLD_COPY_MS;
+      const behind = !c.current_at || Date.now() - Date.parse(c.current_at) > OLD_COPY_MS;
       return html`<div class="nowrap">
           <a href=${'/cells/' + encodeURIComponent(c.cell)}>${c.cell}</a>${' '}
           <span class=${behind ? 'warn' : ''}>${c.current_at ? `(${since(c.current_at)} old)` : '(incomplete)'}</span>
