@@ -31,6 +31,31 @@ func TestReadmeIsShort(t *testing.T) {
 	}
 }
 
+// TestDocsAreShort counts the words of all pages except the generated command reference, as wc -w does.
+func TestDocsAreShort(t *testing.T) {
+	const maxWords = 65_000
+
+	words := 0
+	err := fs.WalkDir(os.DirFS("."), "docs", func(name string, _ fs.DirEntry, err error) error {
+		if name == "docs/reference/commands" {
+			return fs.SkipDir
+		}
+		if err != nil || path.Ext(name) != ".md" {
+			return err
+		}
+
+		page, err := os.ReadFile(name)
+		words += len(bytes.Fields(page))
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if words > maxWords {
+		t.Errorf("the docs have %d words, want at most %d: drop what no user needs, and keep whole sentences", words, maxWords)
+	}
+}
+
 // TestLinks checks the relative links, pictures and anchors in all Markdown files, the paths of pages that other files
 // mention, and that every page is in an index.
 func TestLinks(t *testing.T) {
