@@ -113,10 +113,10 @@ func (b BoundVariables) Only(variable, client string) (service string, err error
 	case 1:
 		return found[0], nil
 	case 0:
-		return "", Invalid("%s uses ${%s}, but no database is bound under that name: bind one with 'ltc service bind APP SERVICE', "+
+		return "", Invalid("%s uses ${%s}, but no database is bound under that name: bind one with 'ltc database bind APP DATABASE', "+
 			"or add it to depends_on", client, variable)
 	}
-	return "", Invalid("%s uses ${%s}, which means %s in different apps: choose one with 'ltc service bind APP SERVICE'",
+	return "", Invalid("%s uses ${%s}, which means %s in different apps: choose one with 'ltc database bind APP DATABASE'",
 		client, variable, strings.Join(found, " or "))
 }
 

@@ -105,9 +105,9 @@ func keptVolume(v VolumeStatus, db *Database) KeptData {
 		if i := slices.IndexFunc(db.Kept, func(kept DatabaseVersion) bool { return kept.Volume == v.Name }); i >= 0 {
 			k.Image = db.Kept[i].Image
 		}
-		k.WayBack = NewRemedy("returns to it", "service", "rollback", v.App)
+		k.WayBack = NewRemedy("returns to it", "database", "rollback", v.App)
 		if len(db.Kept) > 0 && db.Kept[0].Volume != v.Name {
-			k.WayBack = NewRemedy("returns to it", "service", "rollback", v.App, "--to", v.Name)
+			k.WayBack = NewRemedy("returns to it", "database", "rollback", v.App, "--to", v.Name)
 		}
 	case v.IsAnonymous():
 		k.Origin = KeptByRemoval
@@ -149,8 +149,8 @@ func KeptByImports(database string, bytes map[string]int64) (all []KeptData) {
 	for name, size := range bytes {
 		k := KeptData{Name: name, Owner: database, From: database, Origin: KeptByImport, Bytes: size}
 		k.At, _ = time.Parse(layout, name[max(0, len(name)-len(layout)):]) // otherwise it's unknown
-		k.WayBack = NewRemedy("saves it as a dump", "service", "dump", database, name+".dump", "--database", name)
-		k.Delete = NewRemedy("deletes all that imports have replaced", "service", "prune", database)
+		k.WayBack = NewRemedy("saves it as a dump", "database", "dump", database, name+".dump", "--database", name)
+		k.Delete = NewRemedy("deletes all that imports have replaced", "database", "prune", database)
 		all = append(all, k)
 	}
 

@@ -92,7 +92,7 @@ func (r Recovery) CheckMoment(name string, at time.Time) error {
 	switch nearest := append(before, after[:min(1, len(after))]...); len(nearest) {
 	case 0:
 		return WithRemedies(Invalid("%s can't be restored to %s, because it has no complete base backup yet", name, moment),
-			NewRemedy("says when it has one", "service", "show", name))
+			NewRemedy("says when it has one", "database", "show", name))
 	case 1:
 		return Invalid("%s can't be restored to %s: the nearest time that works is %s", name, moment, nearest[0])
 	default:

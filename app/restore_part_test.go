@@ -146,7 +146,7 @@ func TestKeptDataHasItsWayBack(t *testing.T) {
 	}
 
 	want := "failover[volume rollback] rollback[volume rollback] restore[volume restore] removal[] " +
-		"version_change[service rollback] version_change[service rollback] import[service dump]"
+		"version_change[database rollback] version_change[database rollback] import[database dump]"
 	if strings.Join(got, " ") != want || all[len(all)-1].At.Hour() != 2 {
 		t.Errorf("got %v", got)
 	}

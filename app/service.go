@@ -47,6 +47,9 @@ type ServiceSpec struct {
 	URLVariable string `json:"url_variable,omitempty"` // see App.URLVariables; set by the brain for a managed database
 }
 
+// IsDatabase reports whether s is a database that Lattice runs, and not a service that runs elsewhere or an ordinary app.
+func (s ServiceSpec) IsDatabase() bool { return s.Template != "" }
+
 // A ServiceBinding gives an app the credentials of a service.
 type ServiceBinding struct {
 	Service string `json:"service"`        // name of a service of the app's project
@@ -115,7 +118,7 @@ func (s *Spec) Bind(b ServiceBinding) {
 func (s Service) Validate() error {
 	var p problems
 	if !isAppName(s.Name) {
-		p.add("invalid service name %s: use a-z, 0-9, - and _, at most %d characters, and .PROJECT for a project other than %s",
+		p.add("invalid name %s: use a-z, 0-9, - and _, at most %d characters, and .PROJECT for a project other than %s",
 			quote(s.Name), MaxNameBytes, DefaultProject)
 	}
 	if s.App != "" && !isDNSLabel(s.App) {
@@ -144,7 +147,7 @@ func (p *problems) services(all []ServiceBinding) {
 	for i, b := range all {
 		switch {
 		case !isDNSLabel(b.Service):
-			p.add("invalid service name %s: use a-z, 0-9, - and _; the service must be in the app's project", quote(b.Service))
+			p.add("invalid name %s: use a-z, 0-9, - and _; the database or service must be in the app's project", quote(b.Service))
 		case b.Name != "" && !secretName().MatchString(b.Name):
 			p.add("invalid binding name %s: use letters, digits, - and _, at most %d characters", quote(b.Name), MaxNameBytes)
 		case !isURLVariable(b.Variable) || !isURLVariable(b.Alias):

@@ -128,7 +128,7 @@ func (a App) CheckDatabase() error {
 	case a.Compose || a.ApplySet != "" || a.ProcessOf != "": // it could be removed along with other apps
 		return ServiceNameTaken(a.Name)
 	case len(a.Services) > 0: // two databases could wait for each other
-		return Invalid("%s is a database, so apps are bound to it, and not the other way round: use 'ltc service bind APP %[1]s'", a.Name)
+		return Invalid("%s is a database, so apps are bound to it, and not the other way round: use 'ltc database bind APP %[1]s'", a.Name)
 	case a.Instances > 1 || a.Global || a.AllowOverlap:
 		return Invalid("%s is a database, and can only have one instance at a time: "+
 			"to survive the loss of a machine, run 'ltc volume set %[1]s --copies 1'", a.Name)

@@ -87,7 +87,7 @@ func DatabasesIn(snapshots []ReleaseSnapshot) map[string]time.Time {
 // DescribeRewinds returns a line for each database that a rollback has taken back to a moment, with the time in a zone.
 func DescribeRewinds(moments map[string]time.Time, zone *time.Location) (lines []string) {
 	for _, name := range slices.Sorted(maps.Keys(moments)) {
-		lines = append(lines, fmt.Sprintf("%s has its data as of %s. What it had is kept: 'ltc service rollback %[1]s' returns to that.",
+		lines = append(lines, fmt.Sprintf("%s has its data as of %s. What it had is kept: 'ltc database rollback %[1]s' returns to that.",
 			name, moments[name].In(zone).Format(MomentLayout)))
 	}
 	return lines

@@ -48,7 +48,7 @@ cells of the current target. SHELL is bash, zsh, fish or powershell.`,
 }
 
 // completeNames adds completion to all commands below root whose usage line has
-// arguments called APP, TASK, SCHEDULE, SECRET, SERVICE, DRAIN, CELL or NAME.
+// arguments called APP, TASK, SCHEDULE, SECRET, SERVICE, DATABASE, DRAIN, CELL or NAME.
 func completeNames(st *cmdutil.Streams, root *cobra.Command) {
 	for _, cmd := range root.Commands() {
 		completeNames(st, cmd)
@@ -118,10 +118,12 @@ func namesOf(ctx context.Context, st *cmdutil.Streams, cmd *cobra.Command, kind 
 		for _, s := range secrets {
 			names = append(names, st.TypedName(s.Name))
 		}
-	case "SERVICE":
+	case "SERVICE", "DATABASE":
 		services, _ := c.Services(ctx)
 		for _, s := range services {
-			names = append(names, st.TypedName(s.Name))
+			if kind == "SERVICE" || s.IsDatabase() {
+				names = append(names, st.TypedName(s.Name))
+			}
 		}
 	case "DRAIN":
 		drains, _ := c.LogDrains(ctx)

@@ -18,7 +18,7 @@ var topics = []group{
 	{"running", "Run, change and inspect apps", "create update list status open scale restart stop start rollback remove app"},
 	{"deploying", "Deploy directories, Compose files and Git branches", "deploy apply compose project fork release repository catalog"},
 	{"debug", "Logs, shells and troubleshooting", "logs events operation explain exec cp doctor log-drain alert"},
-	{"data", "Domains, volumes, variables, secrets and databases", "domain volume env secret service"},
+	{"data", "Domains, volumes, variables, secrets and databases", "domain volume env secret database service"},
 	{"batch", "Tasks and schedules", "run task schedule"},
 	{"builds", "Builds, images and registries", "image registry"},
 	{"accounts", "Logins, users and tokens", "login target user token ssh-key"},

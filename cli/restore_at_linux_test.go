@@ -31,7 +31,7 @@ func TestRestoringSavedDataAtATime(t *testing.T) {
 
 	change := app.VolumeSettingsChange{Cluster: true, Set: app.VolumeSettings{Snapshots: new(true)}}
 	c.Wait("the cell can have snapshots", func() bool { return c.ChangeVolumeSettings(t.Context(), change) == nil })
-	u.run("ltc service create db postgres --image IMAGE") // of an unknown version, so without point-in-time recovery
+	u.run("ltc database create db postgres --image IMAGE") // of an unknown version, so without point-in-time recovery
 	c.Wait("the volume is an image", func() bool {
 		all, _ := c.Volumes(t.Context())
 		return len(all) == 1 && all[0].Image != nil
@@ -43,15 +43,15 @@ func TestRestoringSavedDataAtATime(t *testing.T) {
 	afterSnapshot := mark()
 
 	u.play([]exchange{
-		{"!ltc service restore db" + early, "no snapshot or backup from"},
-		{"!ltc service restore db" + afterBackup, "confirm it with --yes"},
-		{"!ltc service restore db --as rescue" + afterBackup, "fork add default rescue --at"},
+		{"!ltc database restore db" + early, "no snapshot or backup from"},
+		{"!ltc database restore db" + afterBackup, "confirm it with --yes"},
+		{"!ltc database restore db --as rescue" + afterBackup, "fork add default rescue --at"},
 		{"!ltc volume rollback db" + afterBackup, "the oldest is from"},
 		{"!ltc volume restore db --force" + early, "the oldest is from"},
 		{"!ltc volume restore db latest" + early, "another time"},
 		{"ltc volume rollback db" + afterSnapshot + " 2>&1", "Using the snapshot from"},
-		{"ltc service restore db --yes" + afterSnapshot + " 2>&1", "db is back at the snapshot"},
-		{"ltc service restore db --yes" + afterBackup + " 2>&1", "Using the backup from"},
+		{"ltc database restore db --yes" + afterSnapshot + " 2>&1", "db is back at the snapshot"},
+		{"ltc database restore db --yes" + afterBackup + " 2>&1", "Using the backup from"},
 		{"ltc volume restore db --force" + afterSnapshot + " 2>&1", "Using the backup from"},
 		{"ltc fork add default rescue" + afterBackup + " 2>&1", "from the backup of"},
 	})

@@ -56,6 +56,17 @@ var otherSpellings = []spelling{
 	{"routes|route", "app routes"},
 	{"schedule ?", "schedule show"},
 	{"schedule …", "schedule add"},
+	{"service dump|export", "database dump"},
+	{"service import", "database import"},
+	{"service password|rotate", "database password"},
+	{"service prune", "database prune"},
+	{"service recovery|pitr", "database recovery"},
+	{"service restore|rewind", "database restore"},
+	{"service rollback", "database rollback"},
+	{"service shell|connect|console", "database shell"},
+	{"service templates|marketplace|plans", "database templates"},
+	{"service tunnel|proxy|forward", "database tunnel"},
+	{"service upgrade", "database upgrade"},
 	{"simulate", "cluster simulate"},
 	{"support-bundle", "cluster support-bundle"},
 	{"task ?", "task show"},
@@ -95,7 +106,8 @@ var otherSpellings = []spelling{
 	{"app routes list|ls", "app routes"},
 
 	// As in Docker, Heroku, fly and gh.
-	{"addons|addon|db|database|databases", "service"},
+	{"addons|addon", "database"},
+	{"database update", "service update"},
 	{"auth login", "login"},
 	{"auth logout", "logout"},
 	{"auth whoami|status", "whoami"},
@@ -159,8 +171,8 @@ var wrongGuesses = []spelling{
 	{"ltc push $", pushAdvice},
 	{"ltc push NAME", pushAdvice},
 	{"ltc restore NAME", "'ltc volume restore VOLUME latest' restores a volume, and 'ltc brain restore FILE' the brain"},
-	{"pg|postgres|psql|mysql|mariadb|redis|valkey", "'ltc service create db postgres' creates a database, 'ltc service shell db' opens it, " +
-		"and 'ltc service templates' lists the engines"},
+	{"pg|postgres|psql|mysql|mariadb|redis|valkey", "'ltc database create db postgres' creates a database, " +
+		"'ltc database shell db' opens it, and 'ltc database templates' lists the engines"},
 	{"port-forward|forward|proxy", "'ltc ssh APP -N -L 8080:localhost:80' forwards a local port to an instance"},
 	{"project add|create|new", "a project begins with its first app: 'ltc deploy --project NAME', or 'ltc create APP IMAGE --project NAME'"},
 	{"project add-user|invite", "'ltc user invite NAME --project PROJECT' invites a new user, and 'ltc user update NAME --project PROJECT' " +
@@ -168,9 +180,10 @@ var wrongGuesses = []spelling{
 	{"ps copy", "'ltc cp APP:PATH .' copies files from an instance"},
 	{"ps forward", "'ltc ssh APP -N -L 8080:localhost:80' forwards a local port to an instance"},
 	{"pull", pullAdvice},
-	{"service backup", "'ltc service dump db FILE' and 'ltc service import db FILE' save and load a dump, and " +
+	{"database|service backup", "'ltc database dump db FILE' and 'ltc database import db FILE' save and load a dump, and " +
 		"'ltc volume backup db' backs up the volume"},
-	{"service logs|restart|stop|start", "a database is an app: use 'ltc logs db', 'ltc restart db', 'ltc stop db' or 'ltc start db'"},
+	{"database|service logs|restart|stop|start", "a database is an app: use 'ltc logs db', 'ltc restart db', " +
+		"'ltc stop db' or 'ltc start db'"},
 	{"silence", "'ltc alert silence' silences alerts"},
 	{"volume add|create|attach|mount", "a volume is created when an app mounts it: 'ltc update APP --volume NAME:/PATH'"},
 	{"webhook", "'ltc repository webhook' shows a repository's webhook, and 'ltc alert receiver add URL' sends alerts to one"},

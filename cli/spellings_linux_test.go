@@ -66,7 +66,7 @@ func TestFewCommandsAreListed(t *testing.T) {
 			listed = append(listed, strings.Fields(g.names)...)
 		}
 	}
-	if len(listed) > 56 {
-		t.Errorf("the help lists %d commands, and the limit is 56: %v", len(listed), listed)
+	if len(listed) > 57 {
+		t.Errorf("the help lists %d commands, and the limit is 57: %v", len(listed), listed)
 	}
 }

@@ -124,7 +124,7 @@ func (c *call) changeManaged(s cfService, in serviceRequest) (any, error) {
 	case plan != "" && plan != c.planGUID(s.Template):
 		return nil, unprocessable("The plan belongs to another offering than %s: create a new service with it.", s.Template)
 	case !keepsImage:
-		return nil, unprocessable("The image can't be changed with cf. Use `ltc service upgrade %s %.200s`.", s.Name, wanted.Image)
+		return nil, unprocessable("The image can't be changed with cf. Use `ltc database upgrade %s %.200s`.", s.Name, wanted.Image)
 	case wanted.MemoryMB != 0 && wanted.MemoryMB != now.MemoryMB:
 		return nil, unprocessable("The memory can't be changed with cf. Use `ltc update %s --memory-mb %d`.", s.Name, wanted.MemoryMB)
 	}

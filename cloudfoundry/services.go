@@ -421,7 +421,7 @@ func (c *call) removeService(s cfService) error {
 
 	err = c.lattice.RemoveService(c.r.Context(), s.Name) // with its drain; the brain calls ForgetService
 	if err == nil && s.isManaged() {
-		c.warn("The data of %s is kept. To delete it, run `ltc service remove %s --delete-data`.", s.InstanceName(), s.Name)
+		c.warn("The data of %s is kept. To delete it, run `ltc database remove %s --delete-data`.", s.InstanceName(), s.Name)
 	}
 	return err
 }

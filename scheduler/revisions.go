@@ -50,7 +50,7 @@ func (s *Scheduler) Rollback(ctx context.Context, name string, revision uint64) 
 		}
 		if bound.Spec.Equal(now.Spec) && !to.Spec.Equal(now.Spec) {
 			return now, app.StoreChange{}, app.Invalid("revision %d of %s only differs in its databases or their passwords, which a rollback "+
-				"leaves alone: name an earlier revision, or change its databases with 'ltc service bind %[2]s DATABASE'", to.Revision, name)
+				"leaves alone: name an earlier revision, or change its databases with 'ltc database bind %[2]s DATABASE'", to.Revision, name)
 		}
 
 		if converted := s.WithConversions(bound); !converted.Spec.Equal(to.Spec) { // which takes a revision of its own
@@ -102,11 +102,11 @@ func checkRollbackKeepsData(now, to app.App) error {
 	if now.IsDatabase() && !slices.Equal(now.Volumes, to.Volumes) {
 		return app.WithRemedies(
 			app.Invalid("nothing was rolled back, because revision %d of the database %s has other volumes", to.Revision, now.Name),
-			app.NewRemedy("undoes an upgrade", "service", "rollback", now.Name))
+			app.NewRemedy("undoes an upgrade", "database", "rollback", now.Name))
 	}
 	if to.IsRestoring() {
 		return app.Invalid("nothing was rolled back, because revision %d of the database %s was only for its restore, and runs no server: "+
-			"'ltc service restore %[2]s --at TIME' takes its data back", to.Revision, now.Name)
+			"'ltc database restore %[2]s --at TIME' takes its data back", to.Revision, now.Name)
 	}
 	if to.Revision == lastGoodRevision(now) {
 		return nil

@@ -242,9 +242,12 @@ func (s *Scheduler) RemoveSecret(_ context.Context, name string) error {
 
 	s.mu.Lock()
 	versions, users := s.secrets[name], s.secretUsers(name)
+	kind, shown, _, remove := describeSecret(name)
+	if server, ok := s.apps[shown]; ok && kind == "service" && server.IsDatabase() {
+		kind, remove = "database", "ltc database unbind APP "+shown
+	}
 	s.mu.Unlock()
 
-	kind, shown, _, remove := describeSecret(name)
 	if len(versions) == 0 {
 		return fmt.Errorf("%s %q %w", kind, shown, app.ErrNotFound)
 	}
@@ -296,6 +299,8 @@ func (s *Scheduler) checkSecrets(a *app.App) error {
 		case len(s.secrets[name]) > 0: // in a rollback
 			return app.Invalid("the version of %s %s that this revision used was deleted: update the app instead to use the newest one",
 				kind, shown)
+		case kind == "service":
+			return app.Invalid("there is no database or service %s: add it with 'ltc database create %[1]s postgres' or '%s'", shown, add)
 		default:
 			return app.Invalid("there is no %s %s: add it with '%s'",
 				kind, shown, add)

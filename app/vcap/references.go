@@ -44,7 +44,7 @@ func Expand(texts []string, vcapServices string) ([]string, error) {
 	}
 	for _, variable := range Referenced(texts...) {
 		if urls[variable] == "" {
-			return nil, fmt.Errorf("it uses ${%s}, which none of its databases has: bind one with 'ltc service bind APP SERVICE'", variable)
+			return nil, fmt.Errorf("it uses ${%s}, which none of its databases has: bind one with 'ltc database bind APP DATABASE'", variable)
 		}
 	}
 

@@ -33,11 +33,11 @@ func missingDatabases(declared []compose.Database, live map[string]app.App) (mis
 			return nil, nil, &apply.Failure{
 				Kind: apply.BadInput,
 				Err:  fmt.Errorf("%s is already running, and isn't a %s database that Lattice manages", db.Name, t.Name),
-				Hint: "give the new database another name, and move the data with 'ltc service import SERVICE FILE'",
+				Hint: "give the new database another name, and move the data with 'ltc database import DATABASE FILE'",
 			}
 		case hasOtherImage:
 			notes = append(notes, fmt.Sprintf("%s keeps running %s, because a deploy never changes a database: "+
-				"'ltc service upgrade %[1]s %[3]s' does", db.Name, have.Image, db.Image))
+				"'ltc database upgrade %[1]s %[3]s' does", db.Name, have.Image, db.Image))
 		}
 	}
 	return missing, notes, nil

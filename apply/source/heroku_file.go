@@ -41,7 +41,7 @@ func parseHerokuFile(text string) Processes {
 		return p
 	}
 	if file.Setup.Addons != nil {
-		ignore("setup.addons", "'ltc service create db postgres' creates a database")
+		ignore("setup.addons", "'ltc database create db postgres' creates a database")
 	}
 	if file.Setup.Config != nil || file.Build.Config != nil {
 		ignore("config", "'ltc env set NAME=VALUE' sets variables, also for the build")

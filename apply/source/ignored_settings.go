@@ -18,7 +18,7 @@ const (
 
 // ignoredSettings are what the JSON files of other platforms can ask for, and Lattice doesn't do. Dots separate nested keys.
 var ignoredSettings = []struct{ file, key, advice string }{
-	{"app.json", "addons", "'ltc service create db postgres' creates a database"},
+	{"app.json", "addons", "'ltc database create db postgres' creates a database"},
 	{"app.json", "buildpacks", adviceOnBuildpacks},
 	{"app.json", "cron", adviceOnSchedule},
 	{"app.json", "env", "'ltc env set NAME=VALUE' sets variables"},

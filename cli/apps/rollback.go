@@ -39,7 +39,7 @@ volumes back to that snapshot; what it replaces is kept as another one. If a fai
 a volume, the old version waits until you choose --restore-data or --keep-data.
 If the update was part of a release, --restore-data also covers the services that the app depends on.
 A database with point-in-time recovery needs no snapshot: it goes back to the moment before the release,
-and 'service rollback' returns to what it had.
+and 'database rollback' returns to what it had.
 If some of that data can't go back, nothing is rolled back until you name the part with --only.`,
 		Example: st.Program + " rollback web\n" + st.Program + " rollback web 3\n" + st.Program + " rollback db --restore-data\n" +
 			st.Program + " rollback --project shop\n" + st.Program + " rollback --project shop 12",

@@ -2,10 +2,12 @@ package apps
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -18,6 +20,15 @@ import (
 	"lattice/cli/cmdutil"
 )
 
+// A noun is one of the two words for what the API calls a service. The commands that both nouns have accept either kind, because
+// scripts use 'service' for databases.
+type noun struct{ word, example string }
+
+var (
+	databaseNoun = noun{"database", "db"}
+	serviceNoun  = noun{"service", "mail"}
+)
+
 func newService(st *cmdutil.Streams) *cobra.Command {
 	name := func(s app.Service) string { return s.Name }
 	list := cmdutil.List[app.Service]{
@@ -26,42 +37,55 @@ func newService(st *cmdutil.Streams) *cobra.Command {
 		Table: servicesTable,
 		Name:  name,
 		App:   name,
-		None:  "No services. Add one: " + st.Program + " service create db postgres",
+		None:  "No outside services or databases. Add one: " + st.Program + " service add mail --credentials FILE",
 	}
 	cmd := &cobra.Command{
 		Use:   "service",
-		Short: "Create databases, and connect apps to them",
-		Long: `Create PostgreSQL, MariaDB, Valkey or Redis databases, or store the credentials of a service that
-runs elsewhere.
-
-A service belongs to a project. Apps that are bound to it find it in DATABASE_URL or REDIS_URL, and
-in VCAP_SERVICES, as in Cloud Foundry.`,
-		Example: st.Program + " service create db postgres\n" + st.Program + " service bind web db\n" + st.Program + " service shell db",
+		Short: "Give apps the credentials of outside services",
+		Long: `Store the credentials of a service that runs elsewhere, such as a mail server. Apps that are bound to
+it find them in VCAP_SERVICES, as in Cloud Foundry. To have Lattice run a database, see 'database'.`,
+		Example: st.Program + " service add mail --credentials mail.json\n" + st.Program + " service bind web mail",
 	}
 
-	listCommand := &cobra.Command{Use: "list", Short: "List services, without their credentials", Example: st.Program + " service list"}
+	listCommand := &cobra.Command{
+		Use:     "list",
+		Short:   "List what apps can be bound to: outside services and databases",
+		Example: st.Program + " service list",
+	}
 	cmd.AddCommand(
-		newServiceCreate(st), newServiceBind(st), newServiceUnbind(st), cmdutil.ListCommand(st, listCommand, list), newServiceShow(st),
-		newServiceShell(st), newServiceTunnel(st), newServiceDump(st), newServiceImport(st), newServicePrune(st),
-		newServiceRestore(st), newServiceRecovery(st), newServiceUpgrade(st), newServiceRollback(st), newServicePassword(st),
-		newServiceUpdate(st), newServiceRemove(st), newServiceTemplates(st),
+		newServiceAdd(st), newServiceBind(st), newServiceUnbind(st), cmdutil.ListCommand(st, listCommand, list), serviceNoun.newShow(st),
+		newServiceUpdate(st), newServiceRemove(st),
 	)
 	return cmd
 }
 
 func servicesTable(all []app.Service) *cmdutil.Table {
 	var t cmdutil.Table
-	t.Header("Service", "App", "Image", "State", "Changed", "Used by")
+	t.Header("Name", "Address", "Image", "State", "Changed", "Used by")
 	for _, s := range all {
-		target := s.Problem
-		if s.App != "" {
-			target = fmt.Sprintf("%s:%d", s.App, s.Port)
-		}
-		server := cmp.Or(s.Server, &app.Database{})
-		t.Row(cmdutil.Styled(s.Name, cmdutil.Bold), cmdutil.OrDash(target), cmdutil.OrDash(server.Image), cmdutil.OrDash(server.State),
-			cmdutil.LocalTime(s.ChangedAt), cmdutil.OrDash(strings.Join(s.UsedBy, ", ")))
+		t.Row(serviceRow(s)...)
 	}
 	return &t
+}
+
+func serviceRow(s app.Service) []any {
+	address := s.Problem
+	if s.App != "" {
+		address = fmt.Sprintf("%s:%d", s.App, s.Port)
+	}
+	server := cmp.Or(s.Server, &app.Database{})
+	return []any{
+		cmdutil.Styled(s.Name, cmdutil.Bold), cmdutil.OrDash(address), cmdutil.OrDash(server.Image), cmdutil.OrDash(server.State),
+		cmdutil.LocalTime(s.ChangedAt), cmdutil.OrDash(strings.Join(s.UsedBy, ", ")),
+	}
+}
+
+// hideFlags keeps the flags that are for the other noun out of the help of cmd.
+func hideFlags(cmd *cobra.Command, names ...string) *cobra.Command {
+	for _, name := range names {
+		cmd.Flags().Lookup(name).Hidden = true
+	}
+	return cmd
 }
 
 // serviceFlags describe a service.
@@ -124,23 +148,22 @@ func (f *serviceFlags) applyTo(s *app.Service, cmd *cobra.Command, in io.Reader)
 	return nil
 }
 
-func newServiceCreate(st *cmdutil.Streams) *cobra.Command {
+func newServiceAdd(st *cmdutil.Streams) *cobra.Command {
+	cmd := addCommand(st, &cobra.Command{
+		Use:   "add SERVICE",
+		Short: "Store the credentials of an outside service",
+		Long: `Store the credentials of a service that already exists. With --app, that is an app in the project, and
+the credentials include a host name that stays the same wherever it runs.`,
+		Example: st.Program + " service add mail --credentials mail.json\n" + st.Program + " service add cache --app redis --port 6380",
+		Args:    cmdutil.RangeArgs(1, 2, "a name for the SERVICE"),
+	})
+	return hideFlags(cmd, "image", "memory-mb", "output", "timeout", "no-wait")
+}
+
+// addCommand completes a command that creates a database from a template, or else stores credentials.
+func addCommand(st *cmdutil.Streams, cmd *cobra.Command) *cobra.Command {
 	var f serviceFlags
 	var managed databaseFlags
-	cmd := &cobra.Command{
-		Use:   "add SERVICE [TEMPLATE[:VERSION]]",
-		Short: "Create a database, or add another service",
-		Long: `Create a database from a TEMPLATE: postgres, mariadb, valkey or redis. It's an app with a volume, a
-generated password and a health check, and only apps in its project can reach it.
-
-Without a TEMPLATE, store the credentials of a service that already exists. With --app, that is an
-app in the project, and the credentials include a host name that stays the same wherever it runs.`,
-		Example: st.Program + " service create db postgres\n" + st.Program + " service create db postgres:17 --project shop\n" +
-			st.Program + " service create vectors postgres --image pgvector/pgvector:pg18\n" +
-			st.Program + " service add mail --credentials mail.json",
-		Args: cmdutil.RangeArgs(1, 2, "a name for the SERVICE, and a TEMPLATE such as postgres"),
-	}
-
 	f.register(cmd)
 	managed.register(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -148,8 +171,8 @@ app in the project, and the credentials include a host name that stays the same 
 			return managed.create(cmd, st, args[0], args[1], f.Tags)
 		}
 		if !f.areGiven(cmd) || slices.ContainsFunc([]string{"image", "memory-mb", "output"}, cmd.Flags().Changed) {
-			return cmdutil.UsageError(cmd, "give a name and a TEMPLATE, as in '%s service create db postgres', or else --credentials or --app",
-				st.Program)
+			return cmdutil.UsageError(cmd, "give a name and a TEMPLATE, as in '%s database create db postgres', or for an outside service, "+
+				"--credentials or --app", st.Program)
 		}
 
 		s := app.Service{Name: args[0]}
@@ -161,7 +184,11 @@ app in the project, and the credentials include a host name that stays the same 
 		if err != nil {
 			return err
 		}
-		if _, err = c.Service(cmd.Context(), s.Name); err == nil {
+		existing, err := c.Service(cmd.Context(), s.Name)
+		if err == nil && existing.IsDatabase() {
+			return cmdutil.Fail(cmdutil.ExitCommand, fmt.Errorf("%s is the name of a database: choose another one", s.Name))
+		}
+		if err == nil {
 			return &cmdutil.Failure{
 				Code: cmdutil.ExitCommand,
 				Err:  fmt.Errorf("service %s already exists", s.Name),
@@ -187,14 +214,14 @@ func newServiceUpdate(st *cmdutil.Streams) *cobra.Command {
 	var w cmdutil.WaitFlags
 	cmd := &cobra.Command{
 		Use:   "update SERVICE",
-		Short: "Change a service",
-		Long: `Change a service. Apps that are bound to it get new containers, a few at a time. If they don't
+		Short: "Change the credentials of an outside service",
+		Long: `Change an outside service. Apps that are bound to it get new containers, a few at a time. If they don't
 start with the new credentials, they are rolled back.`,
-		Example: st.Program + " service update db --credentials db.json",
+		Example: st.Program + " service update mail --credentials mail.json",
 		Args:    cmdutil.RangeArgs(1, 1, "SERVICE"),
 	}
 
-	cmdutil.AdviseOnFlags(cmd, "image version", "'ltc service upgrade SERVICE IMAGE' moves a database to another major version")
+	cmdutil.AdviseOnFlags(cmd, "image version", "'ltc database upgrade DATABASE IMAGE' moves a database to another major version")
 	cmdutil.AdviseOnFlags(cmd, "memory memory-mb m", "a database is an app: use 'ltc update APP --memory-mb 1024'")
 	f.register(cmd)
 	w.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout)
@@ -213,7 +240,7 @@ start with the new credentials, they are rolled back.`,
 
 		s, err := c.Service(cmd.Context(), args[0])
 		if err != nil {
-			return withServiceHint(st, err)
+			return serviceNoun.explain(st, err)
 		}
 		if err := f.applyTo(&s, cmd, st.In); err != nil {
 			return err
@@ -228,9 +255,131 @@ start with the new credentials, they are rolled back.`,
 	return cmd
 }
 
-func withServiceHint(st *cmdutil.Streams, err error) error {
+// explain adds advice to an error that says that something wasn't found.
+func (n noun) explain(st *cmdutil.Streams, err error) error {
 	if errors.Is(err, app.ErrNotFound) {
-		return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: err, Hint: "'" + st.Program + " service list' lists the services"}
+		return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: err, Hint: fmt.Sprintf("'%s %s list' lists the %[2]ss", st.Program, n.word)}
 	}
 	return err
+}
+
+func (n noun) newShow(st *cmdutil.Streams) *cobra.Command {
+	show := st.Program + " " + n.word + " show " + n.example
+	cmd := &cobra.Command{
+		Use:     "show " + strings.ToUpper(n.word),
+		Short:   "Show a " + n.word + ", and its password on request",
+		Example: show + "\n" + show + " --show-credentials",
+		Args:    cmdutil.RangeArgs(1, 1, strings.ToUpper(n.word)),
+	}
+	reveal := cmd.Flags().Bool("show-credentials", false, "also print the credentials, including the password")
+	out := cmdutil.FormatFlag(cmd)
+
+	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
+		s, err := n.find(ctx, c, args[0])
+		if err == nil && *reveal {
+			s, err = c.Service(ctx, s.Name)
+			s.Credentials = s.AllCredentials()
+		}
+		if err != nil {
+			return n.explain(st, err)
+		}
+
+		if *out != cmdutil.AsTable {
+			return out.Encode(st.Out, s)
+		}
+		serviceDetails(s).Write(st.Out)
+		return nil
+	})
+	return cmd
+}
+
+// find returns a database or an outside service without its credentials, which viewers can't read.
+func (n noun) find(ctx context.Context, c *client.Client, name string) (app.Service, error) {
+	all, err := c.Services(ctx)
+	if i := slices.IndexFunc(all, func(s app.Service) bool { return s.Name == name }); i >= 0 {
+		return all[i], nil
+	}
+	if err != nil {
+		return app.Service{}, err
+	}
+	return app.Service{}, fmt.Errorf("%s %q %w", n.word, name, app.ErrNotFound)
+}
+
+func serviceDetails(s app.Service) *cmdutil.Table {
+	var t cmdutil.Table
+	label := "Service"
+	if s.IsDatabase() {
+		label = "Database"
+	}
+	t.Row(label, cmdutil.Styled(s.Name, cmdutil.Bold))
+	if server := s.Server; server != nil {
+		t.Row("State", server.State)
+		t.Row("Engine", strings.TrimSpace(s.Template+" "+server.Major))
+		t.Row("Image", server.Image)
+		t.Row("Volume", server.Key(s.Name).String())
+		addRecoveryRows(&t, s.Name, *server)
+		if len(server.Awaited) > 0 {
+			t.Row("Also bound", strings.Join(server.Awaited, ", ")+" (not deployed)")
+		}
+		for _, v := range server.Kept {
+			t.Row("Kept", fmt.Sprintf("%s, for %s", v.Key(s.Name), v.Image))
+		}
+	}
+	if s.App != "" {
+		t.Row("Address", fmt.Sprintf("%s:%d", s.Host(), s.Port))
+	}
+	if s.Problem != "" {
+		t.Row("Problem", s.Problem)
+	}
+	t.Row("Tags", cmdutil.OrDash(strings.Join(s.Tags, ", ")))
+	t.Row("Used by", cmdutil.OrDash(strings.Join(s.UsedBy, ", ")))
+
+	for _, key := range slices.Sorted(maps.Keys(s.Credentials)) {
+		text := string(s.Credentials[key])
+		_ = json.Unmarshal(s.Credentials[key], &text) // anything but a string stays JSON
+		t.Row(key, text)
+	}
+	return &t
+}
+
+func newServiceRemove(st *cmdutil.Streams) *cobra.Command {
+	cmd := removeCommand(st, serviceNoun, &cobra.Command{
+		Use:     "remove SERVICE…",
+		Short:   "Remove the credentials of services that no app is bound to",
+		Example: st.Program + " service remove mail",
+		Args:    cmdutil.RangeArgs(1, -1, "at least one SERVICE"),
+	})
+	return hideFlags(cmd, "delete-data")
+}
+
+// removeCommand completes a command that removes databases or outside services.
+func removeCommand(st *cmdutil.Streams, n noun, cmd *cobra.Command) *cobra.Command {
+	deleteData := cmd.Flags().Bool("delete-data", false, "also delete a database's volumes, even if it was removed earlier")
+	yes := cmd.Flags().BoolP("force", "f", false, "don't ask for confirmation")
+
+	cmd.RunE = func(cmd *cobra.Command, names []string) error {
+		if !*deleteData {
+			return cmdutil.RemoveEach(st, n.word+"s", func(c *client.Client, ctx context.Context, name string) error {
+				s, _ := n.find(ctx, c, name) // the removal reports the error
+				err := c.RemoveService(ctx, name)
+				if err == nil && s.Server != nil {
+					noteKeptData(st, s)
+				}
+				return err
+			}, "%s removed.")(cmd, names)
+		}
+
+		if !*yes {
+			if err := st.ConfirmDeletion("all data of " + strings.Join(names, ", ")); err != nil {
+				return err
+			}
+		}
+		return cmdutil.RemoveEach(st, n.word+"s", (*client.Client).RemoveServiceAndData, "%s removed.")(cmd, names)
+	}
+	return cmd
+}
+
+func noteKeptData(st *cmdutil.Streams, s app.Service) {
+	st.Info("The data is kept: '%s database create %s %s' brings it back, and '%[1]s database remove %[2]s --delete-data' deletes it.",
+		st.Program, s.Name, s.Template)
 }

@@ -16,22 +16,32 @@ import (
 	"lattice/cli/cmdutil"
 )
 
+func newDatabaseBind(st *cmdutil.Streams) *cobra.Command {
+	return databaseNoun.bindCommand(st, &cobra.Command{
+		Short: "Give an app the URL of a database",
+		Long: `Give an app the URL of a database in its project, in DATABASE_URL or REDIS_URL. The app gets new
+containers, a few at a time, and starts once the database is ready. You can bind it before the app's
+first deploy.`,
+		Example: st.Program + " database bind web db\n" + st.Program + " database bind web redis --as cache",
+	})
+}
+
 func newServiceBind(st *cmdutil.Streams) *cobra.Command {
-	cmd := &cobra.Command{
-		Use:     "bind APP NAME",
-		Aliases: []string{"link", "attach"},
-		Short:   "Give an app the URL and the credentials of a service",
+	return serviceNoun.bindCommand(st, &cobra.Command{
+		Short: "Give an app the credentials of an outside service",
 		Long: `Give an app the credentials of a service in its project. The app gets new containers, a few at a
-time. NAME can also be another app, which then becomes a service with its host name and port.
+time. NAME can also be another app, which then becomes a service with its host name and port.`,
+		Example: st.Program + " service bind web mail\n" + st.Program + " service bind web redis --as cache",
+	})
+}
 
-With a database from 'service create', the app gets DATABASE_URL or REDIS_URL, and starts once the
-database is ready. You can bind it before the app's first deploy.`,
-		Example: st.Program + " service bind web db\n" + st.Program + " service bind web redis --as cache",
-	}
-	as := cmd.Flags().String("as", "", "`name` under which the app finds the service (default: the service's name)")
+func (n noun) bindCommand(st *cmdutil.Streams, cmd *cobra.Command) *cobra.Command {
+	cmd.Use = "bind APP NAME"
+	cmd.Aliases = []string{"link", "attach"}
+	as := cmd.Flags().String("as", "", "`name` under which the app finds the "+n.word+" (default: its own name)")
 
-	return bindingCommand(st, cmd, func(ctx context.Context, c *client.Client, name, service string) (api.BindingResult, error) {
-		if err := serviceFromApp(ctx, c, name, service); err != nil {
+	return n.bindingCommand(st, cmd, func(ctx context.Context, c *client.Client, name, service string) (api.BindingResult, error) {
+		if err := n.serviceFromApp(ctx, c, name, service); err != nil {
 			return api.BindingResult{}, err
 		}
 		return c.BindService(ctx, name, app.ServiceBinding{Service: service, Name: *as})
@@ -39,9 +49,9 @@ database is ready. You can bind it before the app's first deploy.`,
 }
 
 // serviceFromApp makes an app a service for an existing client, unless there is a service with its name.
-func serviceFromApp(ctx context.Context, c *client.Client, clientName, service string) error {
+func (n noun) serviceFromApp(ctx context.Context, c *client.Client, clientName, service string) error {
 	full := app.JoinName(service, app.ProjectOf(clientName))
-	_, missing := c.Service(ctx, full)
+	_, missing := n.find(ctx, c, full)
 	if !errors.Is(missing, app.ErrNotFound) {
 		return missing
 	}
@@ -57,17 +67,29 @@ func serviceFromApp(ctx context.Context, c *client.Client, clientName, service s
 	return err
 }
 
-func newServiceUnbind(st *cmdutil.Streams) *cobra.Command {
-	return bindingCommand(st, &cobra.Command{
-		Use:     "unbind APP NAME",
-		Aliases: []string{"unlink", "detach"},
-		Short:   "Remove a service's credentials from an app",
-		Long: `Remove a service's credentials from an app. The app gets new containers, a few at a time.
+func newDatabaseUnbind(st *cmdutil.Streams) *cobra.Command {
+	return databaseNoun.unbindCommand(st, &cobra.Command{
+		Short: "Take a database's URL away from an app",
+		Long: `Take a database's URL away from an app. The app gets new containers, a few at a time.
 
 Its other databases keep their variables. If this one had DATABASE_URL or REDIS_URL, and a single
 database of the same kind is left, that one also gets that variable.`,
-		Example: st.Program + " service unbind web db",
-	}, func(ctx context.Context, c *client.Client, name, service string) (api.BindingResult, error) {
+		Example: st.Program + " database unbind web db",
+	})
+}
+
+func newServiceUnbind(st *cmdutil.Streams) *cobra.Command {
+	return serviceNoun.unbindCommand(st, &cobra.Command{
+		Short:   "Remove an outside service's credentials from an app",
+		Long:    "Remove an outside service's credentials from an app. The app gets new containers, a few at a time.",
+		Example: st.Program + " service unbind web mail",
+	})
+}
+
+func (n noun) unbindCommand(st *cmdutil.Streams, cmd *cobra.Command) *cobra.Command {
+	cmd.Use = "unbind APP NAME"
+	cmd.Aliases = []string{"unlink", "detach"}
+	return n.bindingCommand(st, cmd, func(ctx context.Context, c *client.Client, name, service string) (api.BindingResult, error) {
 		return c.UnbindService(ctx, name, service)
 	})
 }
@@ -75,9 +97,9 @@ database of the same kind is left, that one also gets that variable.`,
 type bindingChange func(ctx context.Context, c *client.Client, name, service string) (api.BindingResult, error)
 
 // bindingCommand completes a command that changes the bindings of an app, and waits for its rollout.
-func bindingCommand(st *cmdutil.Streams, cmd *cobra.Command, change bindingChange) *cobra.Command {
+func (n noun) bindingCommand(st *cmdutil.Streams, cmd *cobra.Command, change bindingChange) *cobra.Command {
 	var w cmdutil.WaitFlags
-	cmd.Args = cmdutil.RangeArgs(2, 2, "APP and the NAME of a service")
+	cmd.Args = cmdutil.RangeArgs(2, 2, "APP and the NAME of a "+n.word)
 	w.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout)
 
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -88,7 +110,7 @@ func bindingCommand(st *cmdutil.Streams, cmd *cobra.Command, change bindingChang
 		name, project := args[0], app.ProjectOf(args[0])
 		service := strings.TrimSuffix(args[1], "."+project)
 		if strings.Contains(service, ".") {
-			return cmdutil.UsageError(cmd, "%s can only use services of its project %s", name, project)
+			return cmdutil.UsageError(cmd, "%s can only use %ss of its project %s", name, n.word, project)
 		}
 
 		result, err := change(ctx, c, name, service)
@@ -99,7 +121,7 @@ func bindingCommand(st *cmdutil.Streams, cmd *cobra.Command, change bindingChang
 
 		switch {
 		case err != nil:
-			return withServiceHint(st, err)
+			return n.explain(st, err)
 		case result.Deferred && result.Variable != "":
 			warnOfProjectVariable(ctx, st, c, project, result.Variable)
 			st.Success(name, "There is no app %s yet. It will get %s when you deploy it.", name, result.Variable)
@@ -149,7 +171,7 @@ func warnOfSingleApp(ctx context.Context, st *cmdutil.Streams, c *client.Client,
 	}
 	single := app.JoinName(project, project)
 	if s, err := c.App(ctx, single); err == nil && !slices.Contains(s.App.BoundServices(), app.JoinName(service, project)) {
-		st.Warn("%s doesn't get the database: if you meant that app, run '%s service bind %[1]s %[3]s'", single, st.Program, service)
+		st.Warn("%s doesn't get the database: if you meant that app, run '%s database bind %[1]s %[3]s'", single, st.Program, service)
 	}
 }
 

@@ -199,7 +199,7 @@ func printUndo(st *cmdutil.Streams, result app.VolumeProgress) {
 		commands = append(commands, st.Program+" volume restore --undo "+strings.Join(result.Kept, " "))
 	}
 	for _, former := range result.Switched {
-		commands = append(commands, st.Program+" service rollback "+former.App+" --to "+former.Name)
+		commands = append(commands, st.Program+" database rollback "+former.App+" --to "+former.Name)
 	}
 	if len(commands) > 0 {
 		st.Info("To undo this, run: %s", strings.Join(commands, " && "))

@@ -18,7 +18,7 @@ const whenHelp = `
 
 WHEN is "latest", a local time such as 14:30, 2026-12-24 or "2026-12-24 14:30", or how long ago, such
 as 2h or 3d. It stands for the newest moment up to then that the volumes have in common.
---at TIME does the same, but stops at the start of the minute or day, as in 'service restore'.` + cmdutil.AtHelp
+--at TIME does the same, but stops at the start of the minute or day, as in 'database restore'.` + cmdutil.AtHelp
 
 // backupsAt returns the names of the backups that take volumes or apps back to a time, and prints the choice. Without names, it
 // covers the project.
@@ -180,7 +180,7 @@ func suggestExactRestore(ctx context.Context, st *cmdutil.Streams, c *client.Cli
 	for _, s := range services {
 		isChosen := slices.ContainsFunc(volumes, func(v app.VolumeStatus) bool { return v.App == s.Name })
 		if isChosen && s.Server != nil && s.Server.Recovery != nil && s.Server.Recovery.Windows.Contains(at) {
-			st.Warn("%s has point-in-time recovery: '%s service restore %[1]s --at %[3]s' restores it to that very second",
+			st.Warn("%s has point-in-time recovery: '%s database restore %[1]s --at %[3]s' restores it to that very second",
 				s.Name, st.Program, at.Format(app.MomentLayout))
 		}
 	}

@@ -54,12 +54,12 @@ func (st *Streams) EnterDirectory(cmd *cobra.Command) {
 		ctx:             cmp.Or(cmd.Context(), context.Background()),
 		isQuiet:         slices.Contains(quietVerbs, cmd.Name()),
 		isStrict:        slices.Contains(strictVerbs, cmd.Name()) && !strings.HasPrefix(name, "domain "),
-		hasOtherObjects: isAbout("TASK") || isAbout("SCHEDULE") || isAbout("SERVICE"),
+		hasOtherObjects: isAbout("TASK") || isAbout("SCHEDULE") || isAbout("SERVICE") || isAbout("DATABASE"),
 		directory:       sync.OnceValue(func() source.Directory { return st.FindDirectory(st) }),
 		client:          sync.OnceValues(Client),
 	}
 
-	preparesDeploy := strings.HasPrefix(name, "env ") || name == "service add"
+	preparesDeploy := strings.HasPrefix(name, "env ") || name == "database add" || name == "service add"
 	s.project = sync.OnceValue(func() string { return s.findProject(preparesDeploy) })
 	st.here = s
 }

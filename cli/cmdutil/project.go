@@ -204,7 +204,7 @@ func (st *Streams) resolveFlag(v pflag.Value) error {
 // Commands that also accept cells resolve it themselves.
 func isProjectName(kinds []string) bool {
 	return !slices.Contains(kinds, "CELL") && slices.ContainsFunc(kinds, func(k string) bool {
-		return k == "APP" || k == "TASK" || k == "SCHEDULE" || k == "SECRET" || k == "SERVICE" || k == "DRAIN"
+		return k == "APP" || k == "TASK" || k == "SCHEDULE" || k == "SECRET" || k == "SERVICE" || k == "DATABASE" || k == "DRAIN"
 	})
 }
 

@@ -36,13 +36,13 @@ func (in ClusterInput) checkRecovery() (fs []app.Finding) {
 	}
 	if rest := on[len(listed):]; len(rest) > 0 {
 		f := ok(check, "at least as much history is kept of %s", JoinSome(rest))
-		f.Fix = fmt.Sprintf("%s service show %s", in.Program, rest[0])
+		f.Fix = fmt.Sprintf("%s database show %s", in.Program, rest[0])
 		fs = append(fs, f)
 	}
 
 	if len(off) > 0 {
 		f := ok(check, "it's off for %s", JoinSome(off))
-		f.Fix = fmt.Sprintf("%s service recovery %s on", in.Program, off[0])
+		f.Fix = fmt.Sprintf("%s database recovery %s on", in.Program, off[0])
 		fs = append(fs, f)
 	}
 	return fs

@@ -37,10 +37,10 @@ func TestRecoveryFindings(t *testing.T) {
 			databases{"db": on(app.TimeRange{From: hour(1), Until: hour(2)}, app.TimeRange{From: hour(3), Until: hour(4)})},
 			[]string{"db can be restored from 2027-01-05T02:00:00+01:00 to 2027-01-05T05:00:00+01:00, except in 1 gap → "},
 		},
-		"off": {databases{"b": off, "a.shop": off}, []string{"it's off for a.shop, b → ltc service recovery a.shop on"}},
+		"off": {databases{"b": off, "a.shop": off}, []string{"it's off for a.shop, b → ltc database recovery a.shop on"}},
 		"many": {many, []string{
 			"db11 can", "db10 can", "db09 can", "db08 can", "db07 can",
-			"at least as much history is kept of db06, db05, db04, db03, db02 and 2 more → ltc service show db06",
+			"at least as much history is kept of db06, db05, db04, db03, db02 and 2 more → ltc database show db06",
 		}},
 	} {
 		in := doctor.ClusterInput{Program: "ltc", Now: hour(20).In(time.FixedZone("", 3600)), Databases: tt.databases}

@@ -357,7 +357,7 @@ func describeLoss(name string, u database.Upkeep) error {
 	switch {
 	case u.HasShrunk:
 		return fmt.Errorf("its oldest part was deleted, because the archive only has room for %s: make room on its disk or volume, "+
-			"or raise the bound with 'ltc service recovery %s on --max-size SIZE'", human.Size(u.MaxBytes), name)
+			"or raise the bound with 'ltc database recovery %s on --max-size SIZE'", human.Size(u.MaxBytes), name)
 	case u.HasGap:
 		return errors.New("it has a gap, because the server had no room for its WAL until that was archived")
 	}
@@ -468,7 +468,7 @@ func (m *Manager) problemsOf(name string, now time.Time) (all []app.Problem) {
 				Apps:    []string{name},
 				Project: app.ProjectOf(name),
 				Rule:    app.AlertBackup,
-				Command: "service show " + name,
+				Command: "database show " + name,
 				Advice:  "shows the times that it can be restored to",
 			})
 		}

@@ -73,8 +73,8 @@ func (m *Manager) CheckBindings(a app.App) error {
 		rec, hasRecord := m.records.Get(service)
 		if _, missing := m.cfg.Scheduler.NewestSecret(app.ServiceSecret(service)); hasRecord && missing != nil {
 			return app.WithRemedies(app.Conflict("%s would start without its database %s, which was removed", a.Name, service),
-				app.NewRemedy("brings it back, with any data that was kept", "service", "create", service, rec.Template),
-				app.NewRemedy("lets the app do without it", "service", "unbind", a.Name, service))
+				app.NewRemedy("brings it back, with any data that was kept", "database", "create", service, rec.Template),
+				app.NewRemedy("lets the app do without it", "database", "unbind", a.Name, service))
 		}
 	}
 	return nil

@@ -140,7 +140,7 @@ func (m *Manager) create(ctx context.Context, name string, r request, check serv
 	now, _ := m.cfg.Scheduler.Status(name) // usually there is none
 	switch _, missing := m.cfg.Scheduler.NewestSecret(app.ServiceSecret(name)); {
 	case missing == nil:
-		return fmt.Errorf("service %s %w", name, app.ErrExists)
+		return fmt.Errorf("a database or service called %s %w", name, app.ErrExists)
 	case now.App.Image != "" && now.App.ServiceTemplate != t.Name:
 		return fmt.Errorf("an app called %s %w: choose another name for the database", name, app.ErrExists)
 	}
@@ -184,10 +184,10 @@ func (m *Manager) recordFor(name, displayName string, t *database.Template) (rec
 		return rec, fmt.Errorf("the data of %s %w under the name %s: choose another name", rec.LastName, app.ErrExists, name)
 	case hasData && rec.Template != t.Name:
 		return rec, app.Conflict("%s still has the data of a %s database: choose another name, or delete the data with "+
-			"'ltc service remove %[1]s --delete-data'", name, rec.Template)
+			"'ltc database remove %[1]s --delete-data'", name, rec.Template)
 	case rec.Template == "" && m.countRecords(app.ProjectOf(name)) >= maxRecords:
 		return rec, app.Conflict("the project has %d databases, including removed ones, which is the limit: "+
-			"run 'ltc service remove NAME --delete-data' for those that you no longer need", maxRecords)
+			"run 'ltc database remove NAME --delete-data' for those that you no longer need", maxRecords)
 	case rec.Template != t.Name:
 		rec = record{Template: t.Name}
 		rec.Versions = []version{{DatabaseVersion: app.DatabaseVersion{Volume: rec.freeVolume("data", volumes)}}}
@@ -255,7 +255,7 @@ func (m *Manager) createApp(
 	isOtherMajor := wanted.Major != "" && !database.MayBeMajor(found.Major, wanted.Major)
 	if isOtherMajor || database.SortsDifferently(wanted.Variant, found.Variant) {
 		return app.Conflict("%s still has the data of %s %s, which %s can't use: create it with an image of that version and then upgrade it, "+
-			"or delete the data with 'ltc service remove %[1]s --delete-data'", name, t.Name, describe(wanted), a.Image)
+			"or delete the data with 'ltc database remove %[1]s --delete-data'", name, t.Name, describe(wanted), a.Image)
 	}
 
 	wanted.Major = found.Major
@@ -420,8 +420,8 @@ func (m *Manager) load(name string) (s service, err error) {
 
 	rec, exists := m.records.Get(name)
 	if !exists || !s.status.App.IsDatabase() {
-		return s, app.Invalid("%s isn't a database that Lattice manages: to change its major version, run 'ltc service dump %[1]s FILE', "+
-			"deploy the new image with a new volume, and run 'ltc service import %[1]s FILE'", name)
+		return s, app.Invalid("%s isn't a database that Lattice manages: to change its major version, run 'ltc database dump %[1]s FILE', "+
+			"deploy the new image with a new volume, and run 'ltc database import %[1]s FILE'", name)
 	}
 	if s.template, err = database.Find(rec.Template); err == nil {
 		s.record = rec.inStore(m.cfg.StoreID).decided(s.status.App).following(s.template, s.status.App)
@@ -448,5 +448,5 @@ func (m *Manager) lock(ctx context.Context, name string) (unlock func(), err err
 
 func errBusy(name string) error {
 	return app.WithRemedies(app.Conflict("the database %s is being changed, and has to be ready first", name),
-		app.NewRemedy("says when it is", "service", "show", name))
+		app.NewRemedy("says when it is", "database", "show", name))
 }

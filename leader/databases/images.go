@@ -67,11 +67,11 @@ func (m *Manager) CheckUpdate(ctx context.Context, now, next app.App) error {
 	case next.Compose || next.ApplySet != "":
 		return app.ServiceNameTaken(now.Name)
 	case volumeAt(next, s.template.DataPath) != volumeAt(now, s.template.DataPath):
-		return app.Invalid("%s is a database, and needs its volume at %s: 'ltc service import %[1]s FILE' replaces its data",
+		return app.Invalid("%s is a database, and needs its volume at %s: 'ltc database import %[1]s FILE' replaces its data",
 			now.Name, s.template.DataPath)
 	case slices.ContainsFunc(keysWith(now.Env, s.Variables[database.PasswordVariable]), isChanged):
 		return app.WithRemedies(app.Invalid("that would change the password of %s, but not the URL that its apps have", now.Name),
-			app.NewRemedy("changes both", "service", "password", now.Name))
+			app.NewRemedy("changes both", "database", "password", now.Name))
 	case next.Image == now.Image && cmp.Or(next.Digest, now.Digest) == now.Digest:
 		return nil
 	}
@@ -95,7 +95,7 @@ func (m *Manager) checkImage(ctx context.Context, s service, next app.App) error
 		}
 	}
 
-	upgrade := app.NewRemedy("converts the data, and keeps the original", "service", "upgrade", next.Name, next.Image)
+	upgrade := app.NewRemedy("converts the data, and keeps the original", "database", "upgrade", next.Name, next.Image)
 	switch {
 	case found.Major != was.Major:
 		return app.WithRemedies(

@@ -32,8 +32,8 @@ func (m *Manager) CheckVolumeRemoval(key app.VolumeKey) error {
 
 	err := app.Conflict("volume %s has the data of the database %s, which is changing to another version", key, key.App)
 	return app.WithRemedies(err,
-		app.NewRemedy("says when that has ended", "service", "show", key.App),
-		app.NewRemedy("deletes the database with all of its data", "service", "remove", key.App, "--delete-data"))
+		app.NewRemedy("says when that has ended", "database", "show", key.App),
+		app.NewRemedy("deletes the database with all of its data", "database", "remove", key.App, "--delete-data"))
 }
 
 func (r record) roleOf(volume string) app.VolumeRole {

@@ -187,7 +187,7 @@ func (m *Manager) deleteHistory(ctx context.Context, name string) error {
 	if m.cfg.Offsite.KeepsWAL() && !isInFork {
 		if err := m.removeOffsite(ctx, name); err != nil {
 			return app.WithRemedies(app.Conflict("the volumes of %s are deleted, but not its WAL at the backup location: %v", name, err),
-				app.NewRemedy("tries again", "service", "remove", name, "--delete-data"))
+				app.NewRemedy("tries again", "database", "remove", name, "--delete-data"))
 		}
 	}
 

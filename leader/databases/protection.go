@@ -87,7 +87,7 @@ func (m *Manager) confirmChange(ctx context.Context, name string, step func(stri
 		uncancelled := app.WithPrincipal(operations.ForUndo(ctx), app.PrincipalFromContext(ctx))
 		if err := m.checkLogin(uncancelled, s); err != nil {
 			return app.WithRemedies(app.Conflict("%s runs %s, but refuses the login in its URL: %v", name, s.Versions[0].Image, err),
-				app.NewRemedy("gives it a new one", "service", "password", name))
+				app.NewRemedy("gives it a new one", "database", "password", name))
 		}
 		op.Printf("Checked: %s accepts the login in its URL.", name)
 	}

@@ -209,7 +209,7 @@ func (m *Manager) switchTo(ctx context.Context, b app.VolumeBackup, to version, 
 		return app.Conflict("the backup is restored as %s, but %s doesn't run on it: %v", to.Key(name), name, err)
 	}
 
-	op.Printf("%s now runs %s, which has written the backup. The data of %s is kept, and 'ltc service rollback %[1]s' returns to it.",
+	op.Printf("%s now runs %s, which has written the backup. The data of %s is kept, and 'ltc database rollback %[1]s' returns to it.",
 		name, to.Image, from.Image)
 	return nil
 }
@@ -230,13 +230,13 @@ func (m *Manager) createFrom(ctx context.Context, b app.VolumeBackup, to version
 	}
 	if err := m.create(ctx, name, r, check); err != nil {
 		return app.WithRemedies(app.Conflict("the backup is restored as %s, but the database can't be created: %v", to.Key(name), err),
-			app.NewRemedy("tries again", "service", "create", name, rec.Template))
+			app.NewRemedy("tries again", "database", "create", name, rec.Template))
 	}
 
 	op := operations.FromContext(ctx)
 	op.Printf("The database %s was created from its backup, with %s.", name, to.Image)
 	if db := m.Server(name); db != nil && len(db.Kept) > 0 {
-		op.Printf("The data that it had before its removal is kept, and 'ltc service rollback %s' returns to it.", name)
+		op.Printf("The data that it had before its removal is kept, and 'ltc database rollback %s' returns to it.", name)
 	}
 	return nil
 }
@@ -262,7 +262,7 @@ func (m *Manager) useVolume(ctx context.Context, key app.VolumeKey, restored []a
 	if err := m.RollBack(ctx, key.App, key.Name, op.SetStep); err != nil {
 		return err
 	}
-	op.Printf("%s now runs the version that has written this data. Its former data is kept, and 'ltc service rollback %[1]s' returns to it.",
+	op.Printf("%s now runs the version that has written this data. Its former data is kept, and 'ltc database rollback %[1]s' returns to it.",
 		key.App)
 	return nil
 }

@@ -105,7 +105,7 @@ func (m *Manager) CheckMoment(name string, at time.Time) error {
 			return err
 		}
 		return app.WithRemedies(app.Invalid("%s has no point-in-time recovery", name),
-			app.NewRemedy("turns it on for the future", "service", "recovery", name, "on"))
+			app.NewRemedy("turns it on for the future", "database", "recovery", name, "on"))
 	case at.After(time.Now().Add(commitDelay)):
 		return app.Invalid("%s is in the future: it's %s now", at.Format(app.MomentLayout), time.Now().In(at.Location()).Format(app.MomentLayout))
 	}
@@ -253,7 +253,7 @@ func (m *Manager) Rewind(ctx context.Context, name string, at time.Time, step fu
 			return app.Conflict("the restore failed, so %s runs on its unchanged data: %v", name, failure)
 		case err != nil:
 			return app.WithRemedies(app.Conflict("the data was restored, but %v", err),
-				app.NewRemedy("returns to the data that it has replaced", "service", "rollback", name))
+				app.NewRemedy("returns to the data that it has replaced", "database", "rollback", name))
 		}
 		return m.confirmChange(ctx, name, step)
 	})

@@ -77,7 +77,7 @@ func (m *Manager) Upgrade(ctx context.Context, name, image string, check server.
 			return app.Conflict("the upgrade failed, so %s runs %s on its unchanged data: %v", name, s.Versions[0].Image, failure)
 		case err != nil:
 			return app.WithRemedies(app.Conflict("the data was converted, but %v", err),
-				app.NewRemedy("returns to the old version", "service", "rollback", name))
+				app.NewRemedy("returns to the old version", "database", "rollback", name))
 		}
 		return m.confirmChange(ctx, name, step)
 	})
@@ -93,12 +93,12 @@ func (m *Manager) RollBack(ctx context.Context, name, volume string, step func(s
 		volumes := m.volumesOf(name)
 		kept := s.kept(volumes)
 		if len(kept) == 0 {
-			return app.Invalid("%s has no data from before an upgrade or a restore: 'ltc service import %[1]s --undo' undoes an import, "+
+			return app.Invalid("%s has no data from before an upgrade or a restore: 'ltc database import %[1]s --undo' undoes an import, "+
 				"and 'ltc volume snapshots %[1]s' lists its snapshots", name)
 		}
 		if kept = slices.DeleteFunc(kept, func(v version) bool { return volume != "" && v.Volume != volume }); len(kept) == 0 {
 			return app.WithRemedies(app.Invalid("%s has no kept volume %.100q", name, volume),
-				app.NewRemedy("lists those that it has", "service", "show", name))
+				app.NewRemedy("lists those that it has", "database", "show", name))
 		}
 		if v := volumes[kept[0].Volume]; v.IsLost() {
 			return app.Conflict("volume %s is unavailable on cell %s: try again when it's back", v.VolumeKey, v.Cell)

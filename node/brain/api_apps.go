@@ -170,7 +170,7 @@ func (s appsAPI) Remove(ctx context.Context, name string, volumes bool) error {
 	remove := s.Scheduler.Remove
 	if now.App.IsDatabase() {
 		if app.PrincipalFromContext(ctx).Deploy != nil {
-			return app.Forbidden("a deploy never removes a database: use 'ltc service remove %s'", name)
+			return app.Forbidden("a deploy never removes a database: use 'ltc database remove %s'", name)
 		}
 		remove = s.l.databases.Remove
 	}

@@ -86,7 +86,7 @@ func TestManagedService(t *testing.T) {
 	p.Wait("the job is complete", func() bool { return try(p.cf.Jobs.Get(ctx, guid)).or(t).State == resource.JobStateComplete })
 
 	developer.gets(200, "PATCH"+path+` {"name":"sessions","tags":["new","redis"],`+image+"}", `"tags":["redis","key-value","new"]`)
-	developer.gets(422, "PATCH"+path+` {"parameters":{"image":"9"}}`, "ltc service upgrade cache.shop 9")
+	developer.gets(422, "PATCH"+path+` {"parameters":{"image":"9"}}`, "ltc database upgrade cache.shop 9")
 	developer.gets(422, "PATCH"+path+` {"credentials":{}}`, "can't be set")
 	developer.gets(200, "GET"+path+"/parameters", clustertest.Image)
 	key := developer.gets(201, `POST /v3/service_credential_bindings {"type":"key","name":"k",`+
@@ -97,7 +97,7 @@ func TestManagedService(t *testing.T) {
 	developer.gets(200, "GET /v3/apps/"+web.GUID+"/env", `"label":"redis"`)
 	developer.gets(422, "DELETE"+path, `cf unbind-service \"cache\" \"sessions\"`)
 	developer.gets(202, "DELETE /v3/apps/"+web.GUID)
-	const advice = "ltc service remove cache.shop --delete-data"
+	const advice = "ltc database remove cache.shop --delete-data"
 	developer.gets(204, "DELETE"+path, advice)
 
 	// That data belongs to sessions, so a new Cache gets its own.
@@ -106,7 +106,7 @@ func TestManagedService(t *testing.T) {
 	p.Wait("it is ready", func() bool { return p.Status(second.Name).ServerState() == "ready" })
 	developer.gets(204, "DELETE /v3/service_instances/"+second.GUID())
 	admin.gets(202, create, "has the data of the deleted service")
-	admin.gets(202, "DELETE /v3/spaces/"+space, "ltc service remove cache-2.shop --delete-data")
+	admin.gets(202, "DELETE /v3/spaces/"+space, "ltc database remove cache-2.shop --delete-data")
 	isKept := slices.ContainsFunc(try(p.Volumes(ctx)).or(t), func(v app.VolumeStatus) bool { return !v.Removing })
 	if services := try(p.Services(ctx)).or(t); len(services) > 0 || !isKept {
 		t.Errorf("after deleting the space: got the services %v; the data is kept: %v", services, isKept)

@@ -192,7 +192,7 @@ func (c *databaseCluster) testUpgradeLeavesKeptData() {
 	}
 
 	kept := must(c.KeptData(ctx))(c.t)
-	if len(kept) != 1 || !slices.Equal(kept[0].WayBack.Command, []string{"service", "rollback", "db.shop"}) {
+	if len(kept) != 1 || !slices.Equal(kept[0].WayBack.Command, []string{"database", "rollback", "db.shop"}) {
 		c.t.Errorf("the kept data is %+v", kept)
 	}
 }

@@ -214,7 +214,7 @@ func TestRollbackRewindsDatabases(t *testing.T) {
 		s.expect(notRewound)
 
 		s.failsIn.Store("")
-		expectDeploy(t, s.Client, s.rollBackProject(), app.ReleaseSucceeded, "'ltc service rollback db.shop' returns")
+		expectDeploy(t, s.Client, s.rollBackProject(), app.ReleaseSucceeded, "'ltc database rollback db.shop' returns")
 		s.expect(rewound)
 
 		must(0, s.up(map[string]string{"WEB": "newer"}))(t)

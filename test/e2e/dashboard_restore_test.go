@@ -66,7 +66,7 @@ func TestDashboardRestore(t *testing.T) {
 	r.see("The history in its volume is deleted")
 	r.confirm()
 	r.see("Point-in-time recovery is off.")
-	has(t, u.sh("ltc doctor || true"), "ltc service recovery db.postgres on")
+	has(t, u.sh("ltc doctor || true"), "ltc database recovery db.postgres on")
 	r.click("Turn on recovery for db")
 	r.confirm()
 	u.awaitWindow()

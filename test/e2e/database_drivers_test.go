@@ -61,7 +61,7 @@ func TestDatabaseDrivers(t *testing.T) {
 	for _, e := range engines()[:2] {
 		u := databaseUser{a, e, t.TempDir()}
 		u.pushDatabase(e.server, e.image)
-		u.sh("ltc service create db %s; ltc service bind web db", e.name)
+		u.sh("ltc database create db %s; ltc database bind web db", e.name)
 		u.send("db", "CREATE TABLE words AS SELECT 'hello' AS word;")
 		u.sh("ltc create web box:1 --no-check --no-routes -e PATH=/bin:/usr/bin %s -- /bin/busybox sleep 9999", mounts)
 

@@ -94,7 +94,7 @@ func (u databaseUser) isRefused(command string, why ...string) {
 
 func (u databaseUser) send(service, commands string) string {
 	u.t.Helper()
-	return u.sh("ltc service shell %s -- %s <<'EOF'\n%s\nEOF", service, u.engine.options, commands)
+	return u.sh("ltc database shell %s -- %s <<'EOF'\n%s\nEOF", service, u.engine.options, commands)
 }
 
 func (u databaseUser) add(service, word string) {
@@ -163,13 +163,13 @@ func TestDatabases(t *testing.T) {
 func (u databaseUser) createAndBind() {
 	e := u.engine
 	u.pushDatabase(e.server, e.image)
-	u.sh("ltc service create db %s --no-wait; ltc service bind web db", e.name)
+	u.sh("ltc database create db %s --no-wait; ltc database bind web db", e.name)
 	u.sh("ltc create web %s --no-check --no-routes --volume none:/data -- sleep 9999", e.image)
 	u.send("db", e.schema+e.tricky+fmt.Sprintf(e.write, "one")) // web has waited for it
 	u.expect("one")
 
-	password := strings.TrimSpace(u.sh("ltc service show db --show-credentials -o json | jq -r .credentials.password"))
-	shown := u.sh("ltc services -o json; ltc service show db; ltc list -o json; ltc status db; ltc events; ps -eww -o args")
+	password := strings.TrimSpace(u.sh("ltc database show db --show-credentials -o json | jq -r .credentials.password"))
+	shown := u.sh("ltc services -o json; ltc database show db; ltc list -o json; ltc status db; ltc events; ps -eww -o args")
 	if len(password) != 32 || strings.Contains(shown, password) {
 		u.t.Errorf("the password %q is too short, or was shown", password)
 	}
@@ -180,9 +180,9 @@ func (u databaseUser) createAndBind() {
 
 func (u databaseUser) dumpAndImport() {
 	defer u.staysExact()()
-	u.sh("ltc service dump db good; ltc service dump db good.gz")
-	u.isRefused("ltc service dump db good", "already exists")
-	u.isRefused("ltc service dump db bad --database missing", "nothing was saved")
+	u.sh("ltc database dump db good; ltc database dump db good.gz")
+	u.isRefused("ltc database dump db good", "already exists")
+	u.isRefused("ltc database dump db bad --database missing", "nothing was saved")
 	if files := strings.Fields(u.sh("ls -A")); len(files) != 2 {
 		u.t.Errorf("a failed dump has left a file: %v", files)
 	}
@@ -190,27 +190,27 @@ func (u databaseUser) dumpAndImport() {
 	u.add("db", "two")
 	u.sh(": >empty; head -c $(($(wc -c <good) * 4 / 5)) good >cut; head -c -4 good.gz >cut.gz; cat >harmful <<'EOF'\n%sEOF", u.engine.harmful)
 	for _, file := range []string{"empty", "cut", "harmful", "cut.gz"} {
-		u.isRefused("ltc service import db "+file, "is unchanged")
+		u.isRefused("ltc database import db "+file, "is unchanged")
 	}
 	u.expect("one two")
 
-	u.sh("until ltc service import db good.gz 2>out; do grep 'still running' out || { cat out; exit 1; }; done")
+	u.sh("until ltc database import db good.gz 2>out; do grep 'still running' out || { cat out; exit 1; }; done")
 	u.add("db", "three")
 	u.expect("one three")
-	u.sh("ltc service import db --undo")
+	u.sh("ltc database import db --undo")
 	u.expect("one two")
 	has(u.t, u.sh("ltc volume kept"), "_before_import_", "Size")
-	if out := u.sh("ltc service prune db --yes"); strings.Count(out, "_before_") != 1 {
+	if out := u.sh("ltc database prune db --yes"); strings.Count(out, "_before_") != 1 {
 		u.t.Errorf("want what the undo has replaced: %s", out)
 	}
-	u.isRefused("ltc service import db --undo", "no data from before")
+	u.isRefused("ltc database import db --undo", "no data from before")
 }
 
 // useComposeService moves the data to a server with other names and passwords.
 func (u databaseUser) useComposeService() {
 	u.sh("cat >compose.yaml <<'EOF'\nname: %s\nservices: {own: {image: %q, %s}}\nEOF\nltc compose up -d",
 		u.engine.name, u.engine.image, u.engine.compose)
-	u.sh("until ltc service dump own >/dev/null; do sleep 1; done; ltc service dump db | ltc service import own")
+	u.sh("until ltc database dump own >/dev/null; do sleep 1; done; ltc database dump db | ltc database import own")
 	u.add("own", "four")
 	if got := strings.Fields(u.send("own", u.engine.read)); strings.Join(got, " ") != "one two four" {
 		u.t.Errorf("the Compose service has %v", got)
@@ -218,7 +218,7 @@ func (u databaseUser) useComposeService() {
 
 	if u.engine.name == "postgres" {
 		for _, format := range []string{"--clean", "-Fc", "-Ft"} {
-			u.sh("ltc exec db -- pg_dump -U app %s | ltc service import own", format)
+			u.sh("ltc exec db -- pg_dump -U app %s | ltc database import own", format)
 		}
 		has(u.t, u.send("own", u.engine.inspect), "{anon}")
 	}
@@ -256,19 +256,19 @@ func (u databaseUser) upgradeAndRollBack() {
 	}
 	u.pushDatabase(next, u.engine.image+".99")
 	if next != u.engine.server {
-		u.isRefused("ltc update db --image postgres:18.99", "service upgrade")
+		u.isRefused("ltc update db --image postgres:18.99", "database upgrade")
 	}
 
 	check := u.staysExact()
-	out := u.sh("ltc service upgrade db %s.99", u.engine.image)
+	out := u.sh("ltc database upgrade db %s.99", u.engine.image)
 	if u.engine.name == "mariadb" {
 		has(u.t, out, "rounded to 6 digits: versioned.f…")
 	}
 	check()
 	u.add("db", "new")
 	u.expect("one two new")
-	u.isRefused("ltc service rollback db", "set aside all that was written")
-	u.sh("ltc service rollback db --yes")
+	u.isRefused("ltc database rollback db", "set aside all that was written")
+	u.sh("ltc database rollback db --yes")
 	u.expect("one two")
 }
 
@@ -277,18 +277,18 @@ func (u databaseUser) restoreAndRemove() {
 		u.t.Errorf("the hook has failed: %s", out)
 	}
 	u.add("db", "late")
-	u.sh("ltc service password db")
+	u.sh("ltc database password db")
 	u.expect("one two late")
 	has(u.t, u.sh("ltc volume restore db latest --yes"), "accepts the login in its URL")
 	u.expect("one two")
-	has(u.t, u.sh("ltc volume kept"), "volume restore --undo", "service rollback")
+	has(u.t, u.sh("ltc volume kept"), "volume restore --undo", "database rollback")
 
-	u.isRefused("ltc service remove db", "in use by web")
+	u.isRefused("ltc database remove db", "in use by web")
 	u.isRefused("ltc remove db", "in use by web")
-	u.sh("ltc project remove %s --yes; ltc service create db %[1]s", u.engine.name)
+	u.sh("ltc project remove %s --yes; ltc database create db %[1]s", u.engine.name)
 	has(u.t, u.send("db", u.engine.read), "two")
 
-	u.sh("ltc service remove db --delete-data --yes")
+	u.sh("ltc database remove db --delete-data --yes")
 	for _, v := range query[[]app.VolumeStatus](u.host, "/volumes") {
 		if v.App == "db."+u.engine.name && !v.Removing {
 			u.t.Errorf("the volume %s is left", v.VolumeKey)

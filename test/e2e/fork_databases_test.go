@@ -30,9 +30,9 @@ const (
 )
 
 var forkedStores = []forkedStore{
-	{"service shell postgres.%s -- -qAt -v ON_ERROR_STOP=1", insertNumber, countNumbers},
-	{"service shell mariadb.%s -- -Nn", insertNumber, countNumbers},
-	{"service shell redis.%s", "ZADD numbers %d %[1]d", "ZCOUNT numbers 1 %d"},
+	{"database shell postgres.%s -- -qAt -v ON_ERROR_STOP=1", insertNumber, countNumbers},
+	{"database shell mariadb.%s -- -Nn", insertNumber, countNumbers},
+	{"database shell redis.%s", "ZADD numbers %d %[1]d", "ZCOUNT numbers 1 %d"},
 	{"exec sqlite.%s -- sqlite3 -bail /data/db", insertNumber, countNumbers},
 }
 
@@ -141,7 +141,7 @@ func (h *host) forkUnderWrites(forks int) {
 
 // forkSleepsAndWakes uses a parent that never sleeps, and whose commits would wait for a standby after a restart.
 func (h *host) forkSleepsAndWakes() {
-	h.script(h.dir, "for name in mariadb redis sqlite; do ltc stop $name.shop; done; ltc service bind web.shop postgres.shop")
+	h.script(h.dir, "for name in mariadb redis sqlite; do ltc stop $name.shop; done; ltc database bind web.shop postgres.shop")
 	h.ltc("create", "web.shop", "cluster/python", "--sleep-mode", "never", "--", "python", "-c", testlab.VisitsApp)
 	h.askForkedStore(forkedStores[0], "shop", "ALTER SYSTEM SET synchronous_standby_names = 'standby';")
 

@@ -27,7 +27,7 @@ func newRewinder(t *testing.T, h *host) rewinder {
 }
 
 func (u rewinder) create() {
-	u.sh("ltc service create db postgres")
+	u.sh("ltc database create db postgres")
 	u.send("db", u.engine.schema)
 	u.awaitWindow()
 }
@@ -58,7 +58,7 @@ func (u rewinder) catchUp(moment string, windows func(app.Recovery) app.TimeRang
 	u.t.Helper()
 	at, _ := time.Parse(time.RFC3339, moment)
 	eventually(u.t, 3*time.Minute, "the archive has "+moment, func() string {
-		u.sh("ltc service recovery db on; sleep 2")
+		u.sh("ltc database recovery db on; sleep 2")
 		r := u.recovery()
 		return either(windows(r).Contains(at), fmt.Sprint(r))
 	})
@@ -74,9 +74,9 @@ func (u rewinder) expectIn(service, want string) {
 // expectAt restores a moment beside the database.
 func (u rewinder) expectAt(moment, want string) {
 	u.t.Helper()
-	u.sh("ltc service restore db --at %s --as rescue", moment)
+	u.sh("ltc database restore db --at %s --as rescue", moment)
 	u.expectIn("rescue", want)
-	u.sh("ltc service remove rescue --delete-data --yes; while ltc volumes | grep -q rescue; do sleep 0.2; done")
+	u.sh("ltc database remove rescue --delete-data --yes; while ltc volumes | grep -q rescue; do sleep 0.2; done")
 }
 
 func (u rewinder) inArchive(script string) string {
@@ -87,7 +87,7 @@ func (u rewinder) inArchive(script string) string {
 func (u rewinder) expectNoLeftovers() {
 	u.t.Helper()
 	eventually(u.t, 2*time.Minute, "only db is left, with one volume", func() string {
-		out := u.sh("ltc services -q; ltc volumes -q; ltc service show db -o json | jq -r .server.state")
+		out := u.sh("ltc services -q; ltc volumes -q; ltc database show db -o json | jq -r .server.state")
 		return either(len(strings.Fields(out)) == 3 && strings.HasSuffix(out, "ready\n"), out)
 	})
 }
@@ -109,7 +109,7 @@ func TestUndoGuide(t *testing.T) {
 		return cmd
 	})
 
-	has(t, a.script(u.folder, "ltc service rollback db --yes; ! ltc service shell db -- -c 'TABLE orders'"), "does not exist")
+	has(t, a.script(u.folder, "ltc database rollback db --yes; ! ltc database shell db -- -c 'TABLE orders'"), "does not exist")
 	if out := a.script(u.folder, "ltc exec db.earlier -- ls -A /var/lib/postgresql"); strings.Contains(out, ".lattice") {
 		t.Errorf("the fork has %s", out)
 	}
@@ -124,7 +124,7 @@ func TestPointInTimeHistories(t *testing.T) {
 	u := newRewinder(t, a)
 	before := u.mark()
 	u.create()
-	u.isRefused("ltc service restore db --at "+before+" --yes", "the nearest time that works is")
+	u.isRefused("ltc database restore db --at "+before+" --yes", "the nearest time that works is")
 
 	// After the last commit, and just before a DROP DATABASE, a target time wouldn't work.
 	u.add("db", "one")
@@ -133,16 +133,16 @@ func TestPointInTimeHistories(t *testing.T) {
 	u.sh("ltc restart db")
 	u.add("db", "two")
 	two := u.mark()
-	u.sh("ltc service shell db --database postgres -- -c 'DROP DATABASE app'")
-	u.isRefused("ltc service restore db --at "+two, "set aside all that was written")
-	u.sh("ltc service restore db --at %s --yes", two)
+	u.sh("ltc database shell db --database postgres -- -c 'DROP DATABASE app'")
+	u.isRefused("ltc database restore db --at "+two, "set aside all that was written")
+	u.sh("ltc database restore db --at %s --yes", two)
 	u.expectIn("db", "one two")
 
 	// After a restore to an earlier time, a later time has the first history, and not the new one.
 	u.awaitWindow()
 	u.add("db", "three")
 	three := u.mark()
-	u.sh("sleep 2; ltc service restore db --at %s --yes", one) // the seconds around a restore are a gap
+	u.sh("sleep 2; ltc database restore db --at %s --yes", one) // the seconds around a restore are a gap
 	u.awaitWindow()
 	u.add("db", "other")
 	other := u.mark()
@@ -160,7 +160,7 @@ func TestPointInTimeHistories(t *testing.T) {
 	u.awaitWindow()
 	u.add("db", "later")
 	later := u.mark()
-	u.isRefused("ltc service restore db --as rescue --at "+abandoned, "has a gap there")
+	u.isRefused("ltc database restore db --as rescue --at "+abandoned, "has a gap there")
 	u.expectAt(later, "one other later")
 
 	next := u.engine.server
@@ -172,22 +172,22 @@ func TestPointInTimeHistories(t *testing.T) {
 		t.Fatal(err)
 	}
 	u.pushImage(a.addr+":5000/"+u.engine.image+".99", img)
-	u.sh("ltc service upgrade db 18.99")
+	u.sh("ltc database upgrade db 18.99")
 	u.awaitWindow()
 	u.add("db", "upgraded")
 	u.expectAt(u.mark(), "one other later upgraded")
-	u.sh("ltc service restore db --at %s --yes", u.mark())
+	u.sh("ltc database restore db --at %s --yes", u.mark())
 	u.expectIn("db", "one other later upgraded")
 	u.expectAt(later, "one other later")
 
 	u.sh(`ltc fork settings postgres --scrub 'db=psql -U app -c "UPDATE words SET word = left(word, 1)"'`)
 	u.sh("ltc fork postgres then --at %s", later)
 	u.expectIn("db.then", "o o l")
-	u.isRefused("ltc service recovery db.then on", "forks have no point-in-time recovery")
-	u.sh("ltc service restore db --at %s --yes", two)
+	u.isRefused("ltc database recovery db.then on", "forks have no point-in-time recovery")
+	u.sh("ltc database restore db --at %s --yes", two)
 	u.expectIn("db", "one two")
 
-	u.sh("ltc service recovery db off --yes; ltc service rollback db --yes")
+	u.sh("ltc database recovery db off --yes; ltc database rollback db --yes")
 	eventually(t, 3*time.Minute, "the kept volume loses its slot", func() string {
 		slots := u.send("db", "SELECT slot_name FROM pg_replication_slots;")
 		return either(slots == "", slots)
@@ -213,9 +213,9 @@ func TestPointInTimeFaults(t *testing.T) {
 	u.send("db", "BEGIN; CREATE TABLE prepared (); PREPARE TRANSACTION 'p'; COMMIT PREPARED 'p';"+fmt.Sprintf(u.engine.write, "unflushed"))
 	unflushed := u.mark()
 	u.send("db", onlyInWAL)
-	u.sh("ltc service restore db --at %s --as copy", unflushed)
+	u.sh("ltc database restore db --at %s --as copy", unflushed)
 	has(t, u.send("copy", "SHOW wal_writer_delay;"+u.engine.read), "10s", "unflushed")
-	u.sh("ltc exec copy -- sh -c '! grep -rl only-in-the-wal $PGDATA/pg_wal'; ltc service remove copy --delete-data --yes")
+	u.sh("ltc exec copy -- sh -c '! grep -rl only-in-the-wal $PGDATA/pg_wal'; ltc database remove copy --delete-data --yes")
 	u.send("db", "DELETE FROM words; ALTER SYSTEM RESET ALL; SELECT pg_reload_conf();")
 
 	// The leader dies during the replay. A server that resumed that would go on to the DELETE.
@@ -237,9 +237,9 @@ func TestPointInTimeFaults(t *testing.T) {
 	u.expectAt(one, "one")
 
 	// So would a server that restarted by itself. On a busy machine, the kill may come too late, and the restore is exact then.
-	if out := u.sh("%s", u.killingLastCheckpoint("ltc service restore db --as rescue --at "+one)); !strings.Contains(out, "wasn't created") {
+	if out := u.sh("%s", u.killingLastCheckpoint("ltc database restore db --as rescue --at "+one)); !strings.Contains(out, "wasn't created") {
 		u.expectIn("rescue", "one")
-		u.sh("ltc service remove rescue --delete-data --yes")
+		u.sh("ltc database remove rescue --delete-data --yes")
 	}
 	u.expectNoLeftovers()
 
@@ -249,12 +249,12 @@ func TestPointInTimeFaults(t *testing.T) {
 	three := u.mark()
 	u.expectAt(three, "two three")
 	u.inArchive(`file=$(ls *.wal.* | sed -n 4p); cp $file /tmp/saved; echo $file >/tmp/name; truncate -s 1000 $file`)
-	u.isRefused("ltc service restore db --as rescue --at "+three, "rescue.postgres wasn't created")
+	u.isRefused("ltc database restore db --as rescue --at "+three, "rescue.postgres wasn't created")
 	u.inArchive(`rm $(cat /tmp/name)`)
-	u.isRefused("ltc service restore db --yes --at "+three, "can't be restored to")
+	u.isRefused("ltc database restore db --yes --at "+three, "can't be restored to")
 	u.expectNoLeftovers()
 	u.awaitWindow()
-	has(t, u.sh("ltc service show db"), "it has a gap")
+	has(t, u.sh("ltc database show db"), "it has a gap")
 
 	// Nobody archives, and the server drops the slot rather than keep more WAL. What was archived before stays restorable,
 	// except for its last twelve seconds.
@@ -267,14 +267,14 @@ func TestPointInTimeFaults(t *testing.T) {
 	u.sh(`for i in 1 2 3 4 5 6; do %s; done`, u.directly("INSERT INTO filler VALUES (1); "+switchWAL+" CHECKPOINT"))
 	lost := u.mark()
 	a.up()
-	u.sh("ltc service shell db -- -c 'ALTER SYSTEM RESET ALL' -c 'SELECT pg_reload_conf()'")
+	u.sh("ltc database shell db -- -c 'ALTER SYSTEM RESET ALL' -c 'SELECT pg_reload_conf()'")
 	u.add("db", "four")
 	eventually(t, 3*time.Minute, "the gap is an alert", func() string {
 		out := u.sh("ltc alerts; ltc doctor || true")
 		return either(strings.Contains(out, "it has a gap"), out)
 	})
 	u.awaitWindow()
-	u.isRefused("ltc service restore db --as rescue --at "+lost, "has a gap there")
+	u.isRefused("ltc database restore db --as rescue --at "+lost, "has a gap there")
 	u.expectAt(archived, "two three")
 	u.expectAt(u.mark(), "two three four")
 
@@ -284,12 +284,12 @@ func TestPointInTimeFaults(t *testing.T) {
 	u.inArchive(`dd if=/dev/zero of=../ballast bs=1M count=$((2048 - 200 - $(du -sm .. | cut -f 1)))`)
 	eventually(t, 3*time.Minute, "the archive has given way", func() string {
 		u.add("db", "x")
-		out := u.sh("ltc service recovery db on; sleep 2; ltc service show db")
+		out := u.sh("ltc database recovery db on; sleep 2; ltc database show db")
 		return either(strings.Contains(out, "which the database needs for itself"), out)
 	})
 	u.send("db", "DELETE FROM words WHERE word = 'x';")
 	u.inArchive("rm ../ballast")
-	u.sh("ltc service recovery db on")
+	u.sh("ltc database recovery db on")
 	u.awaitWindow()
 	u.expectAt(u.mark(), "two three four")
 
@@ -313,15 +313,15 @@ func TestPointInTimeFaults(t *testing.T) {
 	}
 	u.expectAt(asleep, "two three four")
 
-	u.isRefused("ltc service recovery db off", "confirm")
-	u.sh("ltc service recovery db off --yes; ltc exec db -- sh -c '! ls -d /var/lib/postgresql/.lattice*'")
+	u.isRefused("ltc database recovery db off", "confirm")
+	u.sh("ltc database recovery db off --yes; ltc exec db -- sh -c '! ls -d /var/lib/postgresql/.lattice*'")
 	has(t, u.send("db", "SELECT count(*) || ' slots' FROM pg_replication_slots; SHOW max_slot_wal_keep_size;"), "0 slots", "-1")
-	u.isRefused("ltc service restore db --yes --at "+asleep, "has no point-in-time recovery, and no snapshot or backup")
+	u.isRefused("ltc database restore db --yes --at "+asleep, "has no point-in-time recovery, and no snapshot or backup")
 
-	u.sh("ltc service recovery db on; ltc exec db -- sh -c 'mkdir /tmp/space; chown postgres /tmp/space'")
+	u.sh("ltc database recovery db on; ltc exec db -- sh -c 'mkdir /tmp/space; chown postgres /tmp/space'")
 	u.awaitWindow()
 	u.send("db", "CREATE TABLESPACE other LOCATION '/tmp/space';")
-	u.isRefused("ltc service restore db --as rescue --at "+u.mark(), "the nearest time that works", "tablespaces")
+	u.isRefused("ltc database restore db --as rescue --at "+u.mark(), "the nearest time that works", "tablespaces")
 }
 
 // directly returns a command that runs SQL in the database without Lattice.
@@ -377,11 +377,11 @@ func TestPointInTimeAfterAFire(t *testing.T) {
 	u.host = l.host("spare")
 	u.sh("ltc brain restore %s --passphrase-file passphrase", strings.Join(location, " "))
 	u.expectIn("db", "nightly")
-	has(t, u.sh("ltc service show db"), "After a fire")
-	u.sh("ltc service restore db --at %s --yes", good)
+	has(t, u.sh("ltc database show db"), "After a fire")
+	u.sh("ltc database restore db --at %s --yes", good)
 	u.expectIn("db", "nightly precious")
 
-	u.sh("ltc service remove db --delete-data --yes; while ltc volumes | grep -q data; do sleep 0.2; done")
-	u.sh("ltc service create db postgres")
-	u.isRefused("ltc service restore db --yes --at "+good, "can't be restored to")
+	u.sh("ltc database remove db --delete-data --yes; while ltc volumes | grep -q data; do sleep 0.2; done")
+	u.sh("ltc database create db postgres")
+	u.isRefused("ltc database restore db --yes --at "+good, "can't be restored to")
 }

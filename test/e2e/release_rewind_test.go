@@ -34,12 +34,12 @@ func TestRollbackUndoesAMigrationOfADefaultDatabase(t *testing.T) {
 		t.Fatal(err)
 	}
 	u.create()
-	u.sh("ltc service bind web db; ltc service bind migrate db; ltc compose up -d")
+	u.sh("ltc database bind web db; ltc database bind migrate db; ltc compose up -d")
 
 	u.add("db", "one")
 	u.isRefused("FIRST='DELETE FROM words' SECOND=nonsense ltc compose up -d 2>&1", "ltc rollback --project postgres --restore-data")
 	u.expectIn("db", "")
-	has(t, u.sh("ltc rollback --project postgres --restore-data 2>&1"), "db.postgres has its data as of", "ltc service rollback db.postgres")
+	has(t, u.sh("ltc rollback --project postgres --restore-data 2>&1"), "db.postgres has its data as of", "ltc database rollback db.postgres")
 	u.expect("one")
 
 	u.awaitWindow()
@@ -50,7 +50,7 @@ func TestRollbackUndoesAMigrationOfADefaultDatabase(t *testing.T) {
 	u.expect("one two")
 
 	u.awaitWindow()
-	u.isRefused("ltc volume rollback db --at "+u.mark()+" 2>&1", "service restore db.postgres --at")
-	u.sh("ltc service rollback db --yes")
+	u.isRefused("ltc volume rollback db --at "+u.mark()+" 2>&1", "database restore db.postgres --at")
+	u.sh("ltc database rollback db --yes")
 	u.expect("lost lost")
 }

@@ -176,7 +176,7 @@ replace_collations() {
 		*_as_ci) closest=utf8mb4_uca1400_nopad_as_ci ;;
 		*) closest=utf8mb4_uca1400_nopad_ai_ci ;;
 		esac
-		has_collation $closest || die "This server lacks the collation $name. Version 11.8 has it: 'ltc service upgrade $LATTICE_APP 11.8'."
+		has_collation $closest || die "This server lacks the collation $name. Version 11.8 has it: 'ltc database upgrade $LATTICE_APP 11.8'."
 		printf '%s\n' "/^(INSERT|REPLACE|\\()/!s/$name([^a-z_]|\$)/$closest\\1/g" >>"$work/collations"
 		echo "warning: this server lacks the collation $name, so it has become $closest." >>"$work/notes"
 	done

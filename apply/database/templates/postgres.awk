@@ -47,7 +47,7 @@ function fail(message) {
 function refuseCommand(line) {
 	match(line, /^.([a-zA-Z]+|.)?/)
 	fail("Line " NR " has psql's command " substr(line, 1, RLENGTH) ", which an import can't run. To run a script, pipe it to " \
-		"'ltc service shell " ENVIRON["LATTICE_APP"] "'.")
+		"'ltc database shell " ENVIRON["LATTICE_APP"] "'.")
 }
 
 function joined(list, item) { return list == "" ? item : list ", " item }
@@ -438,7 +438,7 @@ END {
 		fail("The dump is cut off: it ends in the middle of a statement.")
 	if (missing != "")
 		fail("This image lacks extensions that the data needs: " missing ". Choose an image that has them" \
-			(isImport ? " with 'ltc service upgrade " ENVIRON["LATTICE_APP"] " IMAGE'." : "."))
+			(isImport ? " with 'ltc database upgrade " ENVIRON["LATTICE_APP"] " IMAGE'." : "."))
 
 	if (dropped != "")
 		print "note: these extensions were left out, because this image lacks them, so whatever calls them will fail: " dropped >(work "/notes")

@@ -165,7 +165,7 @@ run_dump() {
 	! grep -aq 'schema "auth" does not exist' "$work/errors" || die "Supabase's tool leaves out that schema. Use pg_dump, without -n."
 	origin=$(head -n 20 "$work/input" | sed -nE 's/^-- Dumped from database version ([0-9]+).*/\1/p')
 	version=$(major 2>/dev/null) || die "The server has stopped during the load. 'ltc logs $LATTICE_APP' says why."
-	[ "${origin:-0}" -le "$version" ] || die "The dump is from version $origin, so it may need 'ltc service upgrade $LATTICE_APP $origin'."
+	[ "${origin:-0}" -le "$version" ] || die "The dump is from version $origin, so it may need 'ltc database upgrade $LATTICE_APP $origin'."
 	exit 1
 }
 

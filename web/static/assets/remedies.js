@@ -154,7 +154,7 @@ const rows = [
   ['fork (?:show|refresh|remove) NAME', (name) => link(`Fork ${name}`, `/projects/${name}`)],
   ['fork add NAME .*', projectPage('Forks', 'forks')],
   [
-    'service (?:show|rollback|upgrade|restore|recovery) NAME(?: .*)?',
+    '(?:database|service) (?:show|rollback|upgrade|restore|recovery) NAME(?: .*)?',
     (name) => link('Databases', `/projects/${projectOf(name)}`),
   ],
   ['catalog (?:list|search|add --help)', () => link('Catalogue', '/catalog')],

@@ -17,18 +17,18 @@ import (
 	"lattice/cli/cmdutil"
 )
 
-func newServiceRestore(st *cmdutil.Streams) *cobra.Command {
+func newDatabaseRestore(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "restore SERVICE --at TIME",
+		Use:     "restore DATABASE --at TIME",
 		Aliases: []string{"rewind"},
 		Short:   "Get a database back as it was at a point in time",
-		Long: `Get PostgreSQL back as it was at any second that 'service show' lists. With --as, the result is a
+		Long: `Get PostgreSQL back as it was at any second that 'database show' lists. With --as, the result is a
 second database, and the first one isn't touched. Otherwise the database itself goes back, after
-asking. Its apps can't connect meanwhile, and its current data is kept for 'service rollback'.
+asking. Its apps can't connect meanwhile, and its current data is kept for 'database rollback'.
 
 A database without point-in-time recovery goes back to its newest snapshot or backup up to then.` + cmdutil.AtHelp,
-		Example: st.Program + " service restore db --at 14:01 --as rescue\n" + st.Program + ` service restore db --at "10m ago"`,
-		Args:    cmdutil.RangeArgs(1, 1, "SERVICE"),
+		Example: st.Program + " database restore db --at 14:01 --as rescue\n" + st.Program + ` database restore db --at "10m ago"`,
+		Args:    cmdutil.RangeArgs(1, 1, "DATABASE"),
 	}
 
 	var r api.DatabaseRestore
@@ -40,11 +40,11 @@ A database without point-in-time recovery goes back to its newest snapshot or ba
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		name := args[0]
 		if r.At.IsZero() {
-			return cmdutil.UsageError(cmd, "say when with --at TIME, or load a dump with '%s service import %s FILE'", st.Program, name)
+			return cmdutil.UsageError(cmd, "say when with --at TIME, or load a dump with '%s database import %s FILE'", st.Program, name)
 		}
-		s, err := findService(ctx, c, name)
+		s, err := databaseNoun.find(ctx, c, name)
 		if err != nil {
-			return withServiceHint(st, err)
+			return databaseNoun.explain(st, err)
 		}
 
 		if short, project := app.SplitName(r.As); project == app.ProjectOf(name) {
@@ -88,7 +88,7 @@ func restoreSavedData(
 	if err := cluster.RestoreSavedDatabase(ctx, &aside, c, s, r.At, yes); err != nil {
 		return err
 	}
-	s, err := findService(ctx, c, s.Name)
+	s, err := databaseNoun.find(ctx, c, s.Name)
 	if err != nil {
 		return err
 	}
@@ -113,7 +113,7 @@ func restoreDatabase(
 
 	if r.As == "" {
 		st.Success(name, "%s has its data as of %s.", name, moment)
-		st.Info("What it had is kept: '%s service rollback %s' returns to that.", st.Program, name)
+		st.Info("What it had is kept: '%s database rollback %s' returns to that.", st.Program, name)
 		return nil
 	}
 
@@ -121,25 +121,25 @@ func restoreDatabase(
 	st.Success(restored, "%s has the data of %s as of %s.", restored, name, moment)
 	st.Info("\nWhat next:")
 	var t cmdutil.Table
-	t.Row("", fmt.Sprintf("%s service shell %s", st.Program, restored), "look at it")
-	t.Row("", fmt.Sprintf("%s service remove %s --delete-data", st.Program, restored), "delete it when you're done")
+	t.Row("", fmt.Sprintf("%s database shell %s", st.Program, restored), "look at it")
+	t.Row("", fmt.Sprintf("%s database remove %s --delete-data", st.Program, restored), "delete it when you're done")
 	t.Write(st.InfoOutput())
 	return nil
 }
 
-func newServiceRecovery(st *cmdutil.Streams) *cobra.Command {
+func newDatabaseRecovery(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "recovery SERVICE [on|off]",
+		Use:     "recovery DATABASE [on|off]",
 		Aliases: []string{"pitr"},
 		Short:   "Show a database's point-in-time recovery, or turn it on or off",
-		Long: `Show the times that 'service restore' can take a database to, or turn point-in-time recovery on or off.
+		Long: `Show the times that 'database restore' can take a database to, or turn point-in-time recovery on or off.
 A new PostgreSQL database has it. Neither change restarts the database.
 
 It keeps seven days of WAL and base backups in the database's volume, and at the backup location if
 that is on another machine. If the archive reaches its bound, or the disk fills, the window shrinks and
 you get an alert. Turning it off deletes the archive in the volume.`,
-		Example: st.Program + " service recovery db\n" + st.Program + " service recovery db on --max-size 50G",
-		Args:    cmdutil.RangeArgs(1, 2, "SERVICE, and optionally on or off"),
+		Example: st.Program + " database recovery db\n" + st.Program + " database recovery db on --max-size 50G",
+		Args:    cmdutil.RangeArgs(1, 2, "DATABASE, and optionally on or off"),
 	}
 
 	var bound cmdutil.Megabytes
@@ -160,9 +160,9 @@ you get an alert. Turning it off deletes the archive in the volume.`,
 			return cmdutil.UsageError(cmd, "--max-size needs the argument on")
 		}
 
-		s, err := findService(ctx, c, name)
+		s, err := databaseNoun.find(ctx, c, name)
 		if err != nil {
-			return withServiceHint(st, err)
+			return databaseNoun.explain(st, err)
 		}
 		server := *cmp.Or(s.Server, &app.Database{})
 		if word == "off" && !*yes && server.Recovery != nil {
@@ -186,7 +186,7 @@ you get an alert. Turning it off deletes the archive in the volume.`,
 
 		st.Success(name, "Point-in-time recovery is %s for %s.", word, name)
 		if r.On {
-			st.Info("'%s service recovery %s' shows from when it can be restored.", st.Program, name)
+			st.Info("'%s database recovery %s' shows from when it can be restored.", st.Program, name)
 		}
 		return nil
 	})
@@ -209,7 +209,7 @@ func addRecoveryRows(t *cmdutil.Table, name string, server app.Database) {
 	r := server.Recovery
 	switch {
 	case r == nil && server.CanRecover:
-		t.Row("Restorable", "no: 'ltc service recovery "+name+" on' turns on point-in-time recovery")
+		t.Row("Restorable", "no: 'ltc database recovery "+name+" on' turns on point-in-time recovery")
 		return
 	case r == nil:
 		return

@@ -3,10 +3,8 @@ package apps
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -19,7 +17,76 @@ import (
 	"lattice/cli/cmdutil"
 )
 
-// databaseFlags describe a new managed service.
+func newDatabase(st *cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "database",
+		Aliases: []string{"db"},
+		Short:   "Create databases, and connect apps to them",
+		Long: `Create PostgreSQL, MariaDB, Valkey or Redis databases. 'db' is short for 'database'.
+
+A database belongs to a project. Apps that are bound to it find it in DATABASE_URL or REDIS_URL.
+For one that runs outside Lattice, see 'service'.`,
+		Example: st.Program + " database create db postgres\n" + st.Program + " database bind web db\n" + st.Program + " database shell db",
+	}
+	cmd.AddCommand(
+		newDatabaseCreate(st), newDatabaseBind(st), newDatabaseUnbind(st), newDatabaseList(st), databaseNoun.newShow(st),
+		newDatabaseShell(st), newDatabaseTunnel(st), newDatabaseDump(st), newDatabaseImport(st), newDatabasePrune(st),
+		newDatabaseRestore(st), newDatabaseRecovery(st), newDatabaseUpgrade(st), newDatabaseRollback(st), newDatabasePassword(st),
+		newDatabaseRemove(st), newDatabaseTemplates(st),
+	)
+	return cmd
+}
+
+func newDatabaseList(st *cmdutil.Streams) *cobra.Command {
+	name := func(s app.Service) string { return s.Name }
+	cmd := &cobra.Command{Use: "list", Short: "List databases", Example: st.Program + " database list"}
+	return cmdutil.ListCommand(st, cmd, cmdutil.List[app.Service]{
+		Items: "databases",
+		Fetch: func(c *client.Client, ctx context.Context) ([]app.Service, error) {
+			all, err := c.Services(ctx)
+			return slices.DeleteFunc(all, func(s app.Service) bool { return !s.IsDatabase() }), err
+		},
+		Table: databasesTable,
+		Name:  name,
+		App:   name,
+		None:  "No databases. Add one: " + st.Program + " database create db postgres",
+	})
+}
+
+func databasesTable(all []app.Service) *cmdutil.Table {
+	var t cmdutil.Table
+	t.Header("Database", "Address", "Image", "State", "Changed", "Used by")
+	for _, s := range all {
+		t.Row(serviceRow(s)...)
+	}
+	return &t
+}
+
+func newDatabaseCreate(st *cmdutil.Streams) *cobra.Command {
+	cmd := addCommand(st, &cobra.Command{
+		Use:   "add DATABASE TEMPLATE[:VERSION]",
+		Short: "Create a database",
+		Long: `Create a database from a TEMPLATE: postgres, mariadb, valkey or redis. It's an app with a volume, a
+generated password and a health check, and only apps in its project can reach it.`,
+		Example: st.Program + " database create db postgres\n" + st.Program + " database create db postgres:17 --project shop\n" +
+			st.Program + " database create vectors postgres --image pgvector/pgvector:pg18",
+		Args: cmdutil.RangeArgs(1, 2, "a name for the DATABASE, and a TEMPLATE such as postgres"),
+	})
+	return hideFlags(cmd, "credentials", "app", "port")
+}
+
+func newDatabaseRemove(st *cmdutil.Streams) *cobra.Command {
+	return removeCommand(st, databaseNoun, &cobra.Command{
+		Use:   "remove DATABASE…",
+		Short: "Remove databases that no app is bound to",
+		Long: `Remove databases that no app is bound to. Their data and password are kept unless you pass
+--delete-data, and a new database with the same name gets them back.`,
+		Example: st.Program + " database remove db\n" + st.Program + " database remove db --delete-data",
+		Args:    cmdutil.RangeArgs(1, -1, "at least one DATABASE"),
+	})
+}
+
+// databaseFlags describe a new managed database.
 type databaseFlags struct {
 	image  string
 	memory cmdutil.Megabytes
@@ -34,7 +101,7 @@ func (f *databaseFlags) register(cmd *cobra.Command) {
 	f.out = cmdutil.FormatFlag(cmd)
 }
 
-// create creates a managed service from TEMPLATE[:VERSION], and waits until it's ready.
+// create creates a managed database from TEMPLATE[:VERSION], and waits until it's ready.
 func (f *databaseFlags) create(cmd *cobra.Command, st *cmdutil.Streams, name, template string, tags []string) error {
 	template, version, _ := strings.Cut(template, ":")
 	switch {
@@ -80,19 +147,19 @@ func (f *databaseFlags) create(cmd *cobra.Command, st *cmdutil.Streams, name, te
 	st.Success(name, "%s is %s.", name, s.Server.State)
 	st.Info("\nWhat next:")
 	var t cmdutil.Table
-	t.Row("", fmt.Sprintf("%s service bind %s %s", st.Program, app.JoinName("APP", app.ProjectOf(name)), name), "give an app "+s.URLVariable)
-	t.Row("", fmt.Sprintf("%s service shell %s", st.Program, name), "open its command line")
-	t.Row("", fmt.Sprintf("%s service import %s FILE", st.Program, name), "load a dump")
+	t.Row("", fmt.Sprintf("%s database bind %s %s", st.Program, app.JoinName("APP", app.ProjectOf(name)), name), "give an app "+s.URLVariable)
+	t.Row("", fmt.Sprintf("%s database shell %s", st.Program, name), "open its command line")
+	t.Row("", fmt.Sprintf("%s database import %s FILE", st.Program, name), "load a dump")
 	t.Write(st.InfoOutput())
 	return nil
 }
 
-func newServiceTemplates(st *cmdutil.Streams) *cobra.Command {
+func newDatabaseTemplates(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "templates",
 		Aliases: []string{"marketplace", "plans"},
 		Short:   "List the databases that Lattice can create",
-		Example: st.Program + " service templates",
+		Example: st.Program + " database templates",
 	}
 	return cmdutil.ListCommand(st, cmd, cmdutil.List[app.DatabaseTemplate]{
 		Items: "templates",
@@ -109,148 +176,35 @@ func newServiceTemplates(st *cmdutil.Streams) *cobra.Command {
 	})
 }
 
-func newServiceShow(st *cmdutil.Streams) *cobra.Command {
+func newDatabaseUpgrade(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "show SERVICE",
-		Short:   "Show a service, and its password on request",
-		Example: st.Program + " service show db\n" + st.Program + " service show db --show-credentials",
-		Args:    cmdutil.RangeArgs(1, 1, "SERVICE"),
-	}
-	reveal := cmd.Flags().Bool("show-credentials", false, "also print the credentials, including the password")
-	out := cmdutil.FormatFlag(cmd)
-
-	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		s, err := findService(ctx, c, args[0])
-		if err == nil && *reveal {
-			s, err = c.Service(ctx, s.Name)
-			s.Credentials = s.AllCredentials()
-		}
-		if err != nil {
-			return withServiceHint(st, err)
-		}
-
-		if *out != cmdutil.AsTable {
-			return out.Encode(st.Out, s)
-		}
-		serviceDetails(s).Write(st.Out)
-		return nil
-	})
-	return cmd
-}
-
-// findService returns a service without its credentials, which viewers can't read.
-func findService(ctx context.Context, c *client.Client, name string) (app.Service, error) {
-	all, err := c.Services(ctx)
-	if i := slices.IndexFunc(all, func(s app.Service) bool { return s.Name == name }); i >= 0 {
-		return all[i], nil
-	}
-	if err != nil {
-		return app.Service{}, err
-	}
-	return app.Service{}, fmt.Errorf("service %q %w", name, app.ErrNotFound)
-}
-
-func serviceDetails(s app.Service) *cmdutil.Table {
-	var t cmdutil.Table
-	t.Row("Service", cmdutil.Styled(s.Name, cmdutil.Bold))
-	if server := s.Server; server != nil {
-		t.Row("State", server.State)
-		t.Row("Database", strings.TrimSpace(s.Template+" "+server.Major))
-		t.Row("Image", server.Image)
-		t.Row("Volume", server.Key(s.Name).String())
-		addRecoveryRows(&t, s.Name, *server)
-		if len(server.Awaited) > 0 {
-			t.Row("Also bound", strings.Join(server.Awaited, ", ")+" (not deployed)")
-		}
-		for _, v := range server.Kept {
-			t.Row("Kept", fmt.Sprintf("%s, for %s", v.Key(s.Name), v.Image))
-		}
-	}
-	if s.App != "" {
-		t.Row("Address", fmt.Sprintf("%s:%d", s.Host(), s.Port))
-	}
-	if s.Problem != "" {
-		t.Row("Problem", s.Problem)
-	}
-	t.Row("Tags", cmdutil.OrDash(strings.Join(s.Tags, ", ")))
-	t.Row("Used by", cmdutil.OrDash(strings.Join(s.UsedBy, ", ")))
-
-	for _, key := range slices.Sorted(maps.Keys(s.Credentials)) {
-		text := string(s.Credentials[key])
-		_ = json.Unmarshal(s.Credentials[key], &text) // anything but a string stays JSON
-		t.Row(key, text)
-	}
-	return &t
-}
-
-func newServiceRemove(st *cmdutil.Streams) *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "remove SERVICE…",
-		Short: "Remove services that no app is bound to",
-		Long: `Remove services that no app is bound to. A database's data and password are kept unless you pass
---delete-data, and a new database with the same name gets them back.`,
-		Example: st.Program + " service remove db\n" + st.Program + " service remove db --delete-data",
-		Args:    cmdutil.RangeArgs(1, -1, "at least one SERVICE"),
-	}
-	deleteData := cmd.Flags().Bool("delete-data", false, "also delete a database's volumes, even if it was removed earlier")
-	yes := cmd.Flags().BoolP("force", "f", false, "don't ask for confirmation")
-
-	cmd.RunE = func(cmd *cobra.Command, names []string) error {
-		if !*deleteData {
-			return cmdutil.RemoveEach(st, "services", func(c *client.Client, ctx context.Context, name string) error {
-				s, _ := findService(ctx, c, name) // the removal reports the error
-				err := c.RemoveService(ctx, name)
-				if err == nil && s.Server != nil {
-					noteKeptData(st, s)
-				}
-				return err
-			}, "%s removed.")(cmd, names)
-		}
-
-		if !*yes {
-			if err := st.ConfirmDeletion("all data of " + strings.Join(names, ", ")); err != nil {
-				return err
-			}
-		}
-		return cmdutil.RemoveEach(st, "services", (*client.Client).RemoveServiceAndData, "%s removed.")(cmd, names)
-	}
-	return cmd
-}
-
-func noteKeptData(st *cmdutil.Streams, s app.Service) {
-	st.Info("The data is kept: '%s service create %s %s' brings it back, and '%[1]s service remove %[2]s --delete-data' deletes it.",
-		st.Program, s.Name, s.Template)
-}
-
-func newServiceUpgrade(st *cmdutil.Streams) *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "upgrade SERVICE VERSION|IMAGE",
+		Use:   "upgrade DATABASE VERSION|IMAGE",
 		Short: "Move a database to another major version",
 		Long: `Move a database to another major version. The new version first tries the schema. Then the data is
 dumped, and loaded into a new volume, and apps can't connect until that's done. The old volume is
-kept for 'service rollback'. If the upgrade fails or is interrupted, the old version runs again.`,
-		Example: st.Program + " service upgrade db 18\n" + st.Program + " service upgrade db pgvector/pgvector:pg18",
-		Args:    cmdutil.RangeArgs(2, 2, "SERVICE, and a VERSION such as 18 or an IMAGE"),
+kept for 'database rollback'. If the upgrade fails or is interrupted, the old version runs again.`,
+		Example: st.Program + " database upgrade db 18\n" + st.Program + " database upgrade db pgvector/pgvector:pg18",
+		Args:    cmdutil.RangeArgs(2, 2, "DATABASE, and a VERSION such as 18 or an IMAGE"),
 	}
 	return versionCommand(st, cmd, func(ctx context.Context, c *client.Client, args []string, step func(string)) (app.Database, error) {
 		return c.UpgradeDatabase(ctx, args[0], args[1], step)
 	})
 }
 
-func newServiceRollback(st *cmdutil.Streams) *cobra.Command {
+func newDatabaseRollback(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "rollback SERVICE",
+		Use:   "rollback DATABASE",
 		Short: "Undo a database's upgrade or restore",
 		Long: `Return a database to the version and the data from before its upgrade or restore. What was written
 since then stays in the newer volume, and a second rollback returns to that. The command asks first.`,
-		Example: st.Program + " service rollback db",
-		Args:    cmdutil.RangeArgs(1, 1, "SERVICE"),
+		Example: st.Program + " database rollback db",
+		Args:    cmdutil.RangeArgs(1, 1, "DATABASE"),
 	}
 	yes := cmd.Flags().BoolP("force", "f", false, "don't ask for confirmation")
 	to := cmd.Flags().String("to", "", "return to the kept `VOLUME`, such as data-2 (default: the one that was last replaced)")
 
 	return versionCommand(st, cmd, func(ctx context.Context, c *client.Client, args []string, step func(string)) (app.Database, error) {
-		s, _ := findService(ctx, c, args[0]) // the brain says why there is nothing to return to
+		s, _ := databaseNoun.find(ctx, c, args[0]) // the brain says why there is nothing to return to
 		kept := cmp.Or(s.Server, &app.Database{}).Kept
 		i := slices.IndexFunc(kept, func(v app.DatabaseVersion) bool { return *to == "" || v.Volume == *to })
 		if i >= 0 && !*yes {
@@ -267,23 +221,23 @@ since then stays in the newer volume, and a second rollback returns to that. The
 	})
 }
 
-func newServicePassword(st *cmdutil.Streams) *cobra.Command {
+func newDatabasePassword(st *cmdutil.Streams) *cobra.Command {
 	return &cobra.Command{
-		Use:     "password SERVICE",
+		Use:     "password DATABASE",
 		Aliases: []string{"rotate"},
 		Short:   "Give a database a new password",
 		Long: `Give a database a new, random password. The database restarts, and then the apps that are bound to it,
 with the new URL. Its data keeps this password after a restore or a rollback.`,
-		Example: st.Program + " service password db",
-		Args:    cmdutil.RangeArgs(1, 1, "SERVICE"),
+		Example: st.Program + " database password db",
+		Args:    cmdutil.RangeArgs(1, 1, "DATABASE"),
 		RunE: cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			name := args[0]
 			if _, err := c.ChangeDatabasePassword(ctx, name, func(step string) { st.Info("%s…", step) }); err != nil {
-				return withServiceHint(st, err)
+				return databaseNoun.explain(st, err)
 			}
 
 			st.Success(name, "%s accepts its new password, and its apps have that.", name)
-			st.Info("Forks and other copies of the URL keep the old one. '%s service show %s --show-credentials' prints it.", st.Program, name)
+			st.Info("Forks and other copies of the URL keep the old one. '%s database show %s --show-credentials' prints it.", st.Program, name)
 			return nil
 		}),
 	}
@@ -291,14 +245,14 @@ with the new URL. Its data keeps this password after a restore or a rollback.`,
 
 type versionChange func(ctx context.Context, c *client.Client, args []string, step func(string)) (app.Database, error)
 
-// versionCommand completes a command that gives a managed service another image and volume.
+// versionCommand completes a command that gives a managed database another image and volume.
 func versionCommand(st *cmdutil.Streams, cmd *cobra.Command, change versionChange) *cobra.Command {
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		name := args[0]
 		server, err := change(ctx, c, args, func(step string) { st.Info("%s…", step) })
 		if ctx.Err() != nil || errors.Is(err, app.ErrUnavailable) {
-			st.Info("No data is lost, and the database starts again by itself. '%s service show %s' shows its version.", st.Program, name)
+			st.Info("No data is lost, and the database starts again by itself. '%s database show %s' shows its version.", st.Program, name)
 		}
 		if errors.Is(err, app.ErrConflict) {
 			return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: err, Hint: noHint}
@@ -313,7 +267,7 @@ func versionCommand(st *cmdutil.Streams, cmd *cobra.Command, change versionChang
 		st.Success(name, "%s now runs %s, with the data in %s.", name, server.Image, server.Key(name))
 		if len(server.Kept) > 0 {
 			kept := server.Kept[0]
-			st.Info("The data of %s is kept: '%s service rollback %s' returns to it, and '%[2]s volume remove %[4]s' deletes it.",
+			st.Info("The data of %s is kept: '%s database rollback %s' returns to it, and '%[2]s volume remove %[4]s' deletes it.",
 				kept.Image, st.Program, name, kept.Key(name))
 		}
 		return nil

@@ -24,7 +24,7 @@ import (
 	"lattice/internal/atomicfile"
 )
 
-// A databaseTarget is a running database: a managed service, or any app with a known engine.
+// A databaseTarget is a running database: a managed database, or any app with a known engine.
 type databaseTarget struct {
 	*database.Server
 	execTarget
@@ -55,7 +55,7 @@ func findDatabase(cmd *cobra.Command, name string) (db databaseTarget, err error
 	if err != nil {
 		return db, err
 	}
-	service, _ := findService(ctx, c, name) // it may be an app instead
+	service, _ := databaseNoun.find(ctx, c, name) // it may be an app instead
 	if service.App != "" {
 		name = app.JoinName(service.App, app.ProjectOf(name))
 	}
@@ -84,16 +84,16 @@ func findDatabase(cmd *cobra.Command, name string) (db databaseTarget, err error
 	return db, db.Detect(ctx)
 }
 
-func newServiceShell(st *cmdutil.Streams) *cobra.Command {
+func newDatabaseShell(st *cmdutil.Streams) *cobra.Command {
 	var tty ttyFlags
 	cmd := &cobra.Command{
-		Use:     "shell SERVICE|APP [-- ARGS…]",
+		Use:     "shell DATABASE|APP [-- ARGS…]",
 		Aliases: []string{"connect", "console"},
 		Short:   "Open a database's command line",
 		Long: `Open psql, mariadb or redis-cli in a database, logged in as its administrator. ARGS go to that program.
 Like dump, import and tunnel, this also works for your own apps and Compose services with such an image.`,
-		Example: st.Program + " service shell db\n" + st.Program + " service shell db.shop -- -c 'SELECT count(*) FROM orders'",
-		Args:    cmdutil.RangeArgs(1, -1, "SERVICE"),
+		Example: st.Program + " database shell db\n" + st.Program + " database shell db.shop -- -c 'SELECT count(*) FROM orders'",
+		Args:    cmdutil.RangeArgs(1, -1, "DATABASE"),
 	}
 
 	tty.register(cmd)
@@ -107,16 +107,16 @@ Like dump, import and tunnel, this also works for your own apps and Compose serv
 	})
 }
 
-func newServiceDump(st *cmdutil.Streams) *cobra.Command {
+func newDatabaseDump(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "dump SERVICE|APP [FILE]",
+		Use:     "dump DATABASE|APP [FILE]",
 		Aliases: []string{"export"},
 		Short:   "Save a database to a file",
 		Long: `Save a database to a file while it runs. The file only appears once the dump is complete, and is
 compressed if its name ends in .gz. Without FILE, the dump goes to standard output, or, at a
 terminal, to a file that is named after the database and the time.`,
-		Example: st.Program + " service dump db db.sql\n" + st.Program + " service dump db.shop --database reports reports.sql.gz",
-		Args:    cmdutil.RangeArgs(1, 2, "SERVICE, and optionally a FILE"),
+		Example: st.Program + " database dump db db.sql\n" + st.Program + " database dump db.shop --database reports reports.sql.gz",
+		Args:    cmdutil.RangeArgs(1, 2, "DATABASE, and optionally a FILE"),
 	}
 
 	replace := cmd.Flags().Bool("replace", false, "replace FILE if it exists")
@@ -164,18 +164,18 @@ func dumpToFile(ctx context.Context, st *cmdutil.Streams, db databaseTarget, fil
 	return nil
 }
 
-func newServiceImport(st *cmdutil.Streams) *cobra.Command {
+func newDatabaseImport(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "import SERVICE|APP [FILE]",
+		Use:   "import DATABASE|APP [FILE]",
 		Short: "Replace a database's data with a dump",
 		Long: `Replace a database's data with a dump from FILE or standard input, which may be gzipped. The dump is
 loaded beside the current data, and only takes its place if all of it has loaded. The data that it
-replaces stays in the server until you run 'service prune'. FILE can also be a directory from
+replaces stays in the server until you run 'database prune'. FILE can also be a directory from
 pg_dump. The command says what it has left out, such as a provider's own extensions.
 
-To run SQL on the existing data instead, pipe it to 'service shell'.`,
-		Example: st.Program + " service import db db.sql\n" + st.Program + " service import db --undo",
-		Args:    cmdutil.RangeArgs(1, 2, "SERVICE and a FILE"),
+To run SQL on the existing data instead, pipe it to 'database shell'.`,
+		Example: st.Program + " database import db db.sql\n" + st.Program + " database import db --undo",
+		Args:    cmdutil.RangeArgs(1, 2, "DATABASE and a FILE"),
 	}
 
 	undo := cmd.Flags().Bool("undo", false, "return to the data that the last import has replaced")
@@ -186,7 +186,7 @@ To run SQL on the existing data instead, pipe it to 'service shell'.`,
 		var err error
 		switch {
 		case *undo && len(args) > 0, !*undo && len(args) == 0 && readsTerminal(st):
-			return cmdutil.UsageError(cmd, "service import needs either a FILE or --undo")
+			return cmdutil.UsageError(cmd, "database import needs either a FILE or --undo")
 		case *undo:
 			st.Info("Returning to the earlier data of %s…", db.name)
 			kept, err = db.brain.ImportDatabase(ctx, db.name, r, nil)
@@ -202,7 +202,7 @@ To run SQL on the existing data instead, pipe it to 'service shell'.`,
 			selection += " " + human.Command([]string{"--database", db.Database})
 		}
 		st.Success(db.name, "Imported the data into %s.", db.name)
-		st.Info("The previous data is kept as %s: '%s service import %s --undo' brings it back, and '%[2]s service prune %[4]s' deletes it.",
+		st.Info("The previous data is kept as %s: '%s database import %s --undo' brings it back, and '%[2]s database prune %[4]s' deletes it.",
 			kept, st.Program, selection, db.name)
 		return nil
 	})
@@ -252,12 +252,12 @@ func packed(dir string) io.ReadCloser {
 	return r
 }
 
-func newServicePrune(st *cmdutil.Streams) *cobra.Command {
+func newDatabasePrune(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "prune SERVICE|APP",
+		Use:     "prune DATABASE|APP",
 		Short:   "Delete the data that imports have replaced",
-		Example: st.Program + " service prune db",
-		Args:    cmdutil.RangeArgs(1, 1, "SERVICE"),
+		Example: st.Program + " database prune db",
+		Args:    cmdutil.RangeArgs(1, 1, "DATABASE"),
 	}
 
 	yes := cmd.Flags().BoolP("force", "f", false, "don't ask for confirmation")
@@ -286,15 +286,15 @@ func newServicePrune(st *cmdutil.Streams) *cobra.Command {
 	})
 }
 
-func newServiceTunnel(st *cmdutil.Streams) *cobra.Command {
+func newDatabaseTunnel(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "tunnel SERVICE|APP [PORT]",
+		Use:     "tunnel DATABASE|APP [PORT]",
 		Aliases: []string{"proxy", "forward"},
 		Short:   "Reach a database from this computer",
 		Long: `Reach a database at localhost, until you press Ctrl-C. The default PORT is the database's own, or a
-free one if that is in use. 'service show --show-credentials' prints the password.`,
-		Example: st.Program + " service tunnel db\n" + st.Program + " service tunnel db.shop 15432",
-		Args:    cmdutil.RangeArgs(1, 2, "SERVICE, and optionally a local PORT"),
+free one if that is in use. 'database show --show-credentials' prints the password.`,
+		Example: st.Program + " database tunnel db\n" + st.Program + " database tunnel db.shop 15432",
+		Args:    cmdutil.RangeArgs(1, 2, "DATABASE, and optionally a local PORT"),
 	}
 
 	return onDatabase(st, cmd, func(ctx context.Context, db databaseTarget, args []string) (err error) {
@@ -316,7 +316,7 @@ free one if that is in use. 'service show --show-credentials' prints the passwor
 		}
 
 		if db.App.IsDatabase() {
-			st.Info("'%s service show %s --show-credentials' prints the password. Press Ctrl-C to close the tunnel.", st.Program, db.name)
+			st.Info("'%s database show %s --show-credentials' prints the password. Press Ctrl-C to close the tunnel.", st.Program, db.name)
 		}
 		err = run()
 		if ctx.Err() != nil { // Ctrl-C is the normal way to end it
