@@ -35,6 +35,7 @@ func Main(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io
 	st.FindDirectory = apps.FindDirectory
 	root := newRoot(st)
 	root.InitDefaultHelpCmd()
+	acceptHelpAll(root, args)
 	args, err := usualArgs(root, args)
 	if err != nil {
 		st.PrintError(err)
@@ -83,6 +84,7 @@ func newRoot(st *cmdutil.Streams) *cobra.Command {
 		Use:                   cmdutil.ProgramName(st.Program) + " COMMAND",
 		Annotations:           map[string]string{cobra.CommandDisplayNameAnnotation: st.Program},
 		Long:                  "Run containerized apps on one machine or a few.",
+		Example:               st.Program + " deploy\n" + st.Program + " create hello lattice/hello",
 		Version:               cmdutil.CurrentVersion(),
 		Args:                  cobra.ArbitraryArgs,
 		SilenceErrors:         true,
@@ -101,7 +103,7 @@ func newRoot(st *cmdutil.Streams) *cobra.Command {
 	root.SetIn(st.In)
 	root.SetOut(st.Out)
 	root.SetErr(st.Err)
-	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { writeHelp(st, cmd) })
+	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { writeHelp(st, cmd, cmd.Flags().Changed("all")) })
 	root.SetFlagErrorFunc(cmdutil.FlagError)
 	root.PersistentFlags().BoolVarP(&st.Quiet, "quiet", "q", false, "print only names and errors")
 	root.PersistentFlags().StringVar(&st.Project, "project", "", "use `PROJECT` (default: the target's or this directory's project)")

@@ -6,7 +6,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -15,23 +14,12 @@ import (
 	"lattice/cli/cmdutil"
 )
 
-const (
-	maxTextWidth = 100 // columns beyond which text is hard to read
-	maxTermWidth = 28  // a longer command or option gets its own line
-)
-
-// A section is a part of the help with a heading and two columns.
-type section struct {
-	title string
-	rows  [][2]string
-}
-
 func newHelp(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:       "help [COMMAND | TOPIC | all]",
 		Aliases:   []string{"h"},
 		Short:     "Show help for a command or topic",
-		Example:   st.Program + " help create\n" + st.Program + " help debug\n" + st.Program + " help all",
+		Example:   st.Program + " help create\n" + st.Program + " help create --all\n" + st.Program + " help debug\n" + st.Program + " help all",
 		ValidArgs: []string{"all"},
 	}
 
@@ -39,46 +27,160 @@ func newHelp(st *cmdutil.Streams) *cobra.Command {
 		cmd.ValidArgs = append(cmd.ValidArgs, t.topic)
 	}
 
+	all := cmd.Flags().Bool("all", false, "show all options and details, even if they don't fit on a screen")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		root := cmd.Root()
 		typed := strings.Join(args, " ")
-		if wanted := slices.DeleteFunc(slices.Clone(topics), func(t group) bool { return typed != t.topic && typed != "all" }); len(wanted) > 0 {
-			writeSections(st, commandSections(cmd.Root(), wanted, true))
-			writeText(st, "Run '"+st.Program+" help COMMAND' for its options and examples.")
+		if typed == "all" {
+			writeHelp(st, root, true)
+			return nil
+		}
+		if i := slices.IndexFunc(topics, func(t group) bool { return t.topic == typed }); i >= 0 {
+			topicPage(root, topics[i], *all).write(st.Out)
 			return nil
 		}
 
-		about, rest, _ := cmd.Root().Find(args) // it only fails for a root without Args
+		about, rest, _ := root.Find(args) // it only fails for a root without Args
 		if len(rest) > 0 {
 			return cmdutil.UnknownCommand(about, rest[0])
 		}
-		return about.Help()
+		writeHelp(st, about, *all)
+		return nil
 	}
 	return cmd
 }
 
-// writeHelp prints a command's help. The root's has only the everyday commands and the topics, so that it fits on a screen.
-func writeHelp(st *cmdutil.Streams, cmd *cobra.Command) {
-	writeText(st, cmp.Or(cmd.Long, cmd.Short)+"\n")
-	writeBlock(st, "Usage", cmd.UseLine())
-	if !cmd.HasParent() {
-		more := section{title: "More commands, by topic"}
-		for _, t := range topics {
-			more.rows = append(more.rows, [2]string{"help " + t.topic, t.title})
-		}
-		writeSections(st, slices.Concat(commandSections(cmd, everydayCommands, false), []section{more}, optionSections(cmd)))
-		writeText(st, fmt.Sprintf("'%[1]s help COMMAND' explains a command, and '%[1]s help all' lists them all.", st.Program))
-		return
+// acceptHelpAll lets every command take --all beside --help. Without --help, only the commands that have their own --all do.
+func acceptHelpAll(root *cobra.Command, args []string) {
+	if wantsHelp(args) {
+		root.PersistentFlags().Bool("all", false, "")
+		root.PersistentFlags().Lookup("all").Hidden = true
+	}
+}
+
+// writeHelp prints a command's help. It fits on a screen unless all is set.
+func writeHelp(st *cmdutil.Streams, cmd *cobra.Command, all bool) {
+	switch {
+	case !cmd.HasParent() && all:
+		allCommandsPage(cmd).write(st.Out)
+	case !cmd.HasParent():
+		firstPage(cmd).write(st.Out)
+	case all:
+		fullPage(cmd).write(st.Out)
+	default:
+		shortPage(cmd).write(st.Out)
+	}
+}
+
+// firstPage has the everyday commands and the topics.
+func firstPage(root *cobra.Command) page {
+	more := section{title: "More commands, by topic"}
+	for _, t := range topics {
+		more.rows = append(more.rows, [2]string{"help " + t.topic, t.title})
 	}
 
+	return page{
+		summary:  root.Long,
+		examples: root.Example,
+		usage:    root.UseLine(),
+		commands: append(commandSections(root, everydayCommands, noSubcommands), more),
+		footer:   fmt.Sprintf("'%[1]s help COMMAND' explains a command, and '%[1]s help all' lists them all.", root.CommandPath()),
+	}
+}
+
+func allCommandsPage(root *cobra.Command) page {
+	return page{commands: commandSections(root, topics, subcommandRows), options: optionSections(root), footer: helpCommandAdvice(root)}
+}
+
+// topicPage lists a topic's commands. If they don't fit on a screen and all isn't set, it only names their subcommands.
+func topicPage(root *cobra.Command, topic group, all bool) page {
+	p := page{commands: commandSections(root, []group{topic}, subcommandRows), footer: helpCommandAdvice(root)}
+	if !all && !p.fits() {
+		p.commands = commandSections(root, []group{topic}, subcommandNames)
+	}
+	return p
+}
+
+func helpCommandAdvice(root *cobra.Command) string {
+	return "Run '" + root.CommandPath() + " help COMMAND' for its options and examples."
+}
+
+// fullPage has everything about a command.
+func fullPage(cmd *cobra.Command) page {
+	cmd.InitDefaultHelpFlag() // so that 'help COMMAND' has the same usage line as 'COMMAND --help'
+	text := paragraphs(cmp.Or(cmd.Long, cmd.Short+"."))
 	below := section{title: "Commands"}
 	for _, c := range visibleCommands(cmd) {
 		below.rows = append(below.rows, [2]string{c.Name(), c.Short})
 	}
 
-	writeSections(st, []section{below})
-	writeBlock(st, "Aliases", strings.Join(cmd.Aliases, ", "))
-	writeBlock(st, "Examples", cmd.Example)
-	writeSections(st, optionSections(cmd))
+	return page{
+		summary:  text[0],
+		examples: cmd.Example,
+		usage:    cmd.UseLine(),
+		commands: []section{below},
+		details:  text[1:],
+		options:  optionSections(cmd),
+		aliases:  strings.Join(cmd.Aliases, ", "),
+	}
+}
+
+// shortPage has a command's everyday options, and as many paragraphs of its description as fit on a screen.
+// Its footer says what is missing.
+func shortPage(cmd *cobra.Command) page {
+	full := fullPage(cmd)
+	p := full
+	if names, ok := everydayOptions[commandName(cmd)]; ok {
+		p.options = []section{namedOptions(cmd, names)}
+	} else if apps.IsCompose(cmd.Parent()) {
+		p.options = full.options[:1] // without the options that all of these commands share
+	}
+
+	moreOptions := countRows(full.options) - countRows(p.options)
+	if moreOptions == 0 && p.fits() {
+		return p
+	}
+
+	p.aliases = ""
+	for {
+		p.footer = "'" + cmd.CommandPath() + " --help --all' shows " + describeRest(moreOptions, len(p.details) < len(full.details)) + "."
+		if p.fits() || len(p.details) == 0 {
+			return p
+		}
+		p.details = p.details[:len(p.details)-1]
+	}
+}
+
+// describeRest names what a short page leaves out. That is at least the aliases.
+func describeRest(options int, hasDetails bool) string {
+	more := fmt.Sprintf("%d more options", options)
+	if options == 1 {
+		more = "one more option"
+	}
+
+	switch {
+	case options == 0:
+		return "more details"
+	case hasDetails:
+		return more + " and more details"
+	}
+	return more
+}
+
+// commandName returns the path of cmd without the program, such as "volume restore".
+func commandName(cmd *cobra.Command) string {
+	return strings.TrimPrefix(cmd.CommandPath(), cmd.Root().CommandPath()+" ")
+}
+
+// namedOptions lists the options of cmd that are in names, in that order.
+func namedOptions(cmd *cobra.Command, names string) section {
+	s := section{title: "Common options"}
+	for name := range strings.FieldsSeq(names) {
+		if f := cmd.Flag(name); f != nil {
+			s.rows = append(s.rows, optionRow(f))
+		}
+	}
+	return s
 }
 
 func visibleCommands(parent *cobra.Command) []*cobra.Command {
@@ -95,24 +197,38 @@ func (g group) commands(root *cobra.Command) (all []*cobra.Command) {
 	return all
 }
 
-// commandSections lists the commands of groups, and if detailed is set, also their subcommands.
-func commandSections(root *cobra.Command, groups []group, detailed bool) (all []section) {
+// commandSections lists the commands of groups. below returns the rows that follow a command.
+func commandSections(root *cobra.Command, groups []group, below func(*cobra.Command) [][2]string) (all []section) {
 	for _, g := range groups {
 		s := section{title: g.title}
 		for _, c := range g.commands(root) {
-			if !detailed {
-				s.rows = append(s.rows, [2]string{c.Name(), c.Short})
-				continue
-			}
 			s.rows = append(s.rows, [2]string{c.Name(), c.Short})
-			for _, below := range visibleCommands(c) {
-				s.rows = append(s.rows, [2]string{c.Name() + " " + below.Name(), below.Short})
-			}
+			s.rows = append(s.rows, below(c)...)
 		}
 		all = append(all, s)
 	}
 
 	return all
+}
+
+func noSubcommands(*cobra.Command) [][2]string { return nil }
+
+func subcommandRows(parent *cobra.Command) (rows [][2]string) {
+	for _, c := range visibleCommands(parent) {
+		rows = append(rows, [2]string{parent.Name() + " " + c.Name(), c.Short})
+	}
+	return rows
+}
+
+func subcommandNames(parent *cobra.Command) [][2]string {
+	var names []string
+	for _, c := range visibleCommands(parent) {
+		names = append(names, c.Name())
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return [][2]string{{"", "Commands: " + strings.Join(names, ", ")}}
 }
 
 // optionSections lists the options of cmd, including global options. The last section has the ungrouped options.
@@ -191,78 +307,4 @@ func optionRow(f *pflag.Flag) [2]string {
 		usage += " (default: " + zeroUnits.ReplaceAllString(strings.Trim(f.DefValue, "[]"), "$1$2") + ")"
 	}
 	return [2]string{term, usage}
-}
-
-func textWidth(st *cmdutil.Streams) int {
-	width, _ := st.Out.Size()
-	return min(width, maxTextWidth)
-}
-
-func writeText(st *cmdutil.Streams, text string) { fmt.Fprintln(st.Out, wrapText(text, textWidth(st))) }
-
-// writeBlock prints text under a heading, unless it is empty.
-func writeBlock(st *cmdutil.Streams, title, text string) {
-	if text != "" {
-		fmt.Fprintf(st.Out, "%s\n  %s\n\n", st.Out.Paint(cmdutil.Bold, strings.ToUpper(title)), strings.ReplaceAll(text, "\n", "\n  "))
-	}
-}
-
-func writeSections(st *cmdutil.Streams, sections []section) {
-	for _, s := range sections {
-		writeBlock(st, s.title, formatRows(s.rows, termWidth(sections), textWidth(st)-2))
-	}
-}
-
-// termWidth returns the width of the first column.
-func termWidth(sections []section) (width int) {
-	for _, s := range sections {
-		for _, row := range s.rows {
-			if len(row[0]) <= maxTermWidth {
-				width = max(width, len(row[0]))
-			}
-		}
-	}
-	return width
-}
-
-// formatRows aligns rows in two columns, and wraps the second so that lines have at most width characters.
-func formatRows(rows [][2]string, first, width int) string {
-	var lines []string
-	for _, row := range rows {
-		term := row[0]
-		if len(term) > first {
-			lines = append(lines, term)
-			term = ""
-		}
-		for line := range strings.SplitSeq(wrapText(row[1], max(width-first-2, 20)), "\n") {
-			lines = append(lines, fmt.Sprintf("%-*s  %s", first, term, line))
-			term = ""
-		}
-	}
-
-	return strings.Join(lines, "\n")
-}
-
-// wrapText wraps paragraphs to width columns. Indented lines stay as they are.
-func wrapText(text string, width int) string {
-	var out []string
-	open := false // the last line is part of a paragraph
-	for line := range strings.SplitSeq(text, "\n") {
-		if line == "" || strings.HasPrefix(line, " ") {
-			out = append(out, line)
-			open = false
-			continue
-		}
-
-		for word := range strings.FieldsSeq(line) {
-			if last := len(out) - 1; open && utf8.RuneCountInString(out[last])+1+utf8.RuneCountInString(word) <= width {
-				out[last] += " " + word
-				continue
-			}
-			out = append(out, word)
-			open = true
-		}
-	}
-
-	return strings.Join(out, "\n")
 }

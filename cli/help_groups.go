@@ -9,7 +9,10 @@ type group struct {
 
 // everydayCommands are the commands that 'ltc --help' lists.
 var everydayCommands = []group{
-	{title: "Everyday commands", names: "deploy create update list status open logs scale exec explain remove compose dashboard"},
+	{
+		title: "Everyday commands",
+		names: "deploy create update rollback list status open logs explain exec scale env database domain remove compose dashboard",
+	},
 	{title: "Getting started", names: "up install login"},
 }
 
@@ -28,6 +31,41 @@ var topics = []group{
 	{"legacy", "More commands of the original Lattice (2015)", "ssh visualize debug-logs test sync submit-lrp submit-task cancel-task " +
 		"delete-task build-droplet launch-droplet list-droplets export-droplet import-droplet remove-droplet"},
 }
+
+// everydayOptions has the options that --help shows, for the commands whose options don't all fit on a screen.
+// --help --all shows the others.
+var everydayOptions = map[string]string{
+	"create":         everydayAppOptions,
+	"launch-droplet": everydayAppOptions,
+	"update":         "image instances memory-mb env unset-env add-route remove-route volume dry-run",
+	"run":            "as rm detach name env memory-mb timeout",
+	"schedule add":   "as time-zone concurrency env memory-mb timeout",
+	"apply":          "file prune git branch dry-run project",
+	"image build":    "file build-arg target secret builder no-cache platform memory-mb",
+	"volume restore": "at as lost undo project",
+	"volume set":     "snapshots snapshot-every copies failover size project cluster",
+	"cluster set":    "domain acme-url acme-email acme-dns proxies api-allow dashboard-host",
+
+	"up":            "detach sample domain http https data-dir join token-file",
+	"brain":         "detach domain http https data-dir join token-file",
+	"cell":          "detach join token-file data-dir zone label memory-mb",
+	"install up":    everydayInstallOptions,
+	"install brain": everydayInstallOptions,
+	"install cell":  "join token-file data-dir zone label memory-mb firewall nodes dry-run",
+	"config":        "config data-dir output",
+	"brain restore": "at passphrase-file s3-endpoint install force",
+
+	"compose":        "", // its commands fill the screen
+	"compose up":     "detach wait build watch force-recreate remove-orphans scale dry-run",
+	"compose run":    "rm detach env volume user workdir entrypoint no-deps no-tty service-ports build",
+	"compose build":  "build-arg no-cache pull push with-dependencies quiet",
+	"compose config": "services images volumes variables format output no-interpolate",
+}
+
+const (
+	everydayAppOptions     = "instances memory-mb env env-file ports http-route volume"
+	everydayInstallOptions = "domain acme-url acme-email http https data-dir join token-file firewall nodes dry-run"
+)
 
 // maxUngroupedOptions is the number of options above which a command's help is split into groups.
 const maxUngroupedOptions = 18

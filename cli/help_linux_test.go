@@ -11,6 +11,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"lattice/cli/cmdutil"
 )
 
 // These tests are for Linux, which has all commands.
@@ -33,15 +36,80 @@ func allCommands(cmd *cobra.Command) []*cobra.Command {
 	return all
 }
 
+// helpOf returns what 'cmd --help' prints. It's much faster than helpOutput, which builds all commands each time.
+func helpOf(cmd *cobra.Command, all bool) string {
+	var out bytes.Buffer
+	writeHelp(cmdutil.NewStreams(cmd.Root().Name(), nil, &out, &out), cmd, all)
+	return out.String()
+}
+
 func TestHelpFitsOnAScreen(t *testing.T) {
 	for _, program := range []string{"ltc", "lattice"} {
-		text := helpOutput(t, program, "--help")
-		if n := strings.Count(text, "\n"); n > 50 {
-			t.Errorf("%s --help has %d lines, want at most 50:\n%s", program, n, text)
+		root := newRoot(cmdutil.NewStreams(program, nil, nil, nil))
+		root.InitDefaultHelpCmd()
+		for _, cmd := range allCommands(root) {
+			text := helpOf(cmd, false)
+			if n := screenLines(text, 80); n > 50 {
+				t.Errorf("the help of %s takes %d lines, want at most 50: see everydayOptions in help_groups.go\n%s", cmd.CommandPath(), n, text)
+			}
 		}
-		for line := range strings.SplitSeq(text+helpOutput(t, program, "help", "all"), "\n") {
+		for _, g := range topics {
+			if n := screenLines(helpOutput(t, program, "help", g.topic), 80); n > 50 {
+				t.Errorf("%s help %s takes %d lines, want at most 50", program, g.topic, n)
+			}
+		}
+		for line := range strings.SplitSeq(helpOutput(t, program, "--help")+helpOutput(t, program, "help", "all"), "\n") {
 			if utf8.RuneCountInString(line) > 80 {
 				t.Errorf("this line has more than 80 columns: %s", line)
+			}
+		}
+	}
+}
+
+func TestHelpBeginsWithExamples(t *testing.T) {
+	heading := regexp.MustCompile(`(?m)^[A-Z][A-Z ,]+$`)
+	for _, cmd := range allCommands(documentedRoot()) {
+		if first := heading.FindString(helpOf(cmd, false)); first != "EXAMPLES" {
+			t.Errorf("the help of %s begins with %s", cmd.CommandPath(), first)
+		}
+	}
+}
+
+func TestHelpLeadsToEverything(t *testing.T) {
+	oneLine := func(text string) string { return strings.Join(strings.Fields(text), " ") }
+	for _, cmd := range allCommands(documentedRoot())[1:] {
+		short := oneLine(helpOf(cmd, false))
+		all := oneLine(helpOf(cmd, true))
+		if advice := "'" + cmd.CommandPath() + " --help --all' shows"; strings.Contains(short, advice) == (short == all) {
+			t.Errorf("the help of %s must say %q if it leaves something out, and only then:\n%s", cmd.CommandPath(), advice, short)
+		}
+
+		want := strings.Split(cmd.Long, "\n\n")
+		cmd.InheritedFlags() // adds them to Flags
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			if !f.Hidden {
+				row := optionRow(f)
+				want = append(want, row[0]+" "+row[1])
+			}
+		})
+		for _, text := range want {
+			if !strings.Contains(all, oneLine(text)) {
+				t.Errorf("%s --help --all lacks %q", cmd.CommandPath(), text)
+			}
+		}
+	}
+}
+
+func TestEverydayOptionsExist(t *testing.T) {
+	root := documentedRoot()
+	for path, names := range everydayOptions {
+		cmd, _, _ := root.Find(strings.Fields(path))
+		if commandName(cmd) != path {
+			t.Errorf("everydayOptions has %q, which isn't a command", path)
+		}
+		for name := range strings.FieldsSeq(names) {
+			if f := cmd.Flag(name); f == nil || f.Hidden {
+				t.Errorf("everydayOptions has --%s for %q, which has no such option", name, path)
 			}
 		}
 	}
@@ -104,7 +172,7 @@ var oddWords = regexp.MustCompile(`(?i)folder|monitor|probe|evacuat|\b(that|thos
 
 func TestHelpUsesOneWordForEachThing(t *testing.T) {
 	for _, cmd := range allCommands(documentedRoot()) {
-		text := strings.Join(strings.Fields(helpOutput(t, append(strings.Fields(cmd.CommandPath()), "--help")...)), " ")
+		text := strings.Join(strings.Fields(helpOf(cmd, true)), " ")
 		if found := oddWords.FindAllString(text, -1); found != nil {
 			t.Errorf("the help of %s has %q: see the glossary in ARCHITECTURE.md", cmd.CommandPath(), found)
 		}

@@ -231,7 +231,7 @@ func (r *routeRecord) setOptions(options map[string]*string) error {
 		case "hash_header":
 			r.HashHeader = value
 		default:
-			return unprocessable("The only route options are loadbalancing and hash_header. For more, see --route-option in `ltc update --help`.")
+			return unprocessable("The only route options are loadbalancing and hash_header. See --route-option in `ltc update --help --all`.")
 		}
 	}
 

@@ -10,7 +10,7 @@ const (
 		"Choose a database from `cf marketplace`, push one as an app and bind to it by its name, or use `cf create-user-provided-service`."
 	noSharing       = "Sharing and moving between spaces or organizations is not supported. Create another one there."
 	noRouteServices = "Route services are not supported. " +
-		"Routes have their own passwords, rate limits and headers: see --route-option in `ltc update --help`."
+		"Routes have their own passwords, rate limits and headers: see --route-option in `ltc update --help --all`."
 	noSegments   = "Isolation segments are not supported. Choose the machines of an app with `ltc update APP --require KEY=VALUE`."
 	noSidecars   = "Sidecars are not supported. Push them as separate apps: apps of a space reach each other by name."
 	noBuildpacks = "Changing buildpacks and stacks is not supported. " +

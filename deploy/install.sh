@@ -6,7 +6,7 @@
 #   sudo ./install.sh brain --domain apps.example.com --firewall
 #   sudo ./install.sh cell --join 10.0.0.2 --token-file join-token
 #
-# What follows the role goes to `lattice install`; --help shows all there is.
+# What follows the role goes to `lattice install`; --help --all shows all there is.
 #
 #   LATTICE_BINARY      the program; by default ./lattice beside this script, or else the
 #                       one that `make build` makes

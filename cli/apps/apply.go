@@ -49,6 +49,12 @@ updated, and the rest is left alone. If a file doesn't set the
 number of instances, the current number is kept. A variable without a value keeps
 its current value, or is copied from your environment.
 
+With --git, the cluster keeps a project in sync with a branch: it deploys the newest commit now,
+and each new one as it appears. The repository may hold a Compose file, app files, a Dockerfile, or
+source for buildpacks. Apps that a commit no longer has are removed, but never their volumes. The
+project is named after the repository, unless you choose one. Run the command again to change
+settings; those that you leave out are kept. 'repository' shows the state, and stops following.
+
 Settings that were made by hand stay, unless a file has its own value for them.
 'project diff' lists them, and --reset undoes them.
 
@@ -56,13 +62,7 @@ A Compose file's apps get their own project, named after the name in the file, o
 directory. Use --project to choose another one.
 
 Apps created by apply belong to a set. --prune removes the apps that an earlier
-apply of the same set created and that are no longer in any file.
-
-With --git, the cluster keeps a project in sync with a branch: it deploys the newest commit now,
-and each new one as it appears. The repository may hold a Compose file, app files, a Dockerfile, or
-source for buildpacks. Apps that a commit no longer has are removed, but never their volumes. The
-project is named after the repository, unless you choose one. Run the command again to change
-settings; those that you leave out are kept. 'repository' shows the state, and stops following.`,
+apply of the same set created and that are no longer in any file.`,
 		Example: st.Program + " apply -f web.yaml\n" +
 			st.Program + " apply -f apps/ --prune\n" +
 			st.Program + " apply -f compose.yaml --dry-run\n" +

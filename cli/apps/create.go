@@ -40,9 +40,9 @@ IMAGE is an image reference as in Docker, or a bundled image such as lattice/hel
 Instead of an IMAGE, you can use --image-file with a file from 'docker save', --build with a
 directory, or -f with an app file. See also 'deploy' and 'apply'.`,
 		Example: st.Program + " create hello lattice/hello\n" +
-			st.Program + " create web nginx -i 3 -m 256M -p 80 -R www.example.com -R web/static:80\n" +
-			st.Program + " create worker registry:5000/me/worker:v2 --no-check --no-routes -e QUEUE=jobs -- worker --fast\n" +
-			"pass show registry | " + st.Program + " create shop registry.lan:5000/shop --registry-username me --registry-password-stdin\n" +
+			st.Program + " create web nginx -i 3 -m 256M -p 80 -R www.example.com\n" +
+			st.Program + " create worker me/worker:v2 --no-check --no-routes -- worker --fast\n" +
+			st.Program + " create shop registry.example.com/shop --registry-username me\n" +
 			st.Program + " create web --image-file web.tar\n" +
 			st.Program + " create web --build ./web\n" +
 			st.Program + " create -f web.yaml",

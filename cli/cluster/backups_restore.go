@@ -26,19 +26,19 @@ func newVolumesRestore(st *cmdutil.Streams) *cobra.Command {
 		Use:   "restore [VOLUME… WHEN | BACKUP…]",
 		Short: "Restore volumes from backups",
 		Long: `Restore single volumes, or all volumes of an app or a project (--project without VOLUME) as they were
-at a time. You can also name backups that 'volume backups' lists.
+at a time. You can also name backups that 'volume backups' lists.` + volumeArgumentHelp + whenHelp + `
 
 Each backup replaces the volume that was backed up, or the one given by --as, and the instances that use
 it restart. All are replaced at once. If they don't fit or the restore is interrupted, nothing is changed.
 
-If a volume has no backup from that time, nothing is restored until you name the others. A database's
-backup also brings back its version, and creates the database if it doesn't exist.
-
 A replaced volume is kept under another name, with its snapshots, until you delete it with 'volumes
 remove'. To put it back, use --undo with that name in place of a BACKUP. That keeps the restored one.
 
+If a volume has no backup from that time, nothing is restored until you name the others. A database's
+backup also brings back its version, and creates the database if it doesn't exist.
+
 With --lost, restore the newest backup of each volume that is LOST or whose cell is offline, on the
-remaining cells. If such a volume turns up again, it's kept as a SPARE.` + volumeArgumentHelp + whenHelp,
+remaining cells. If such a volume turns up again, it's kept as a SPARE.`,
 		Example: st.Program + " volume restore db latest\n" +
 			st.Program + " volume restore --project shop '2026-12-24 14:30'\n" +
 			st.Program + " volume restore db --at 14:01\n" +

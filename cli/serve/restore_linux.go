@@ -61,7 +61,7 @@ The result is always a single brain. If the cluster has several, stop all of the
 let them join again afterwards. If only one of them has lost its data, don't restore a backup:
 remove it with '` + st.Program + ` brain remove', and let it join again.`,
 		Example: "sudo systemctl stop lattice\nsudo " + st.Program +
-			" restore --force /root/lattice-2026-01-31.backup\nsudo systemctl start lattice\n" +
+			" brain restore --force /root/lattice-2026-01-31.backup\nsudo systemctl start lattice\n" +
 			"sudo " + st.Program + " brain restore s3://backups/lattice --s3-endpoint https://s3.example.com --s3-credentials /etc/lattice/s3",
 		Args: cmdutil.RangeArgs(1, 1, "the FILE that backup wrote, or the LOCATION of backups"),
 	}

@@ -400,7 +400,7 @@ func (ac appContext) suggestSmaller() []Suggestion {
 	}
 	if a.PlacementRules.HasAny() {
 		next = append(next, Suggestion{
-			ac.command("update %s --help", a.Name), "describes the flags that restrict where it may run: --require, --zone, --avoid, --one-per-cell",
+			ac.command("update %s --help --all", a.Name), "describes the flags that limit where it runs: --require, --zone, --avoid, --one-per-cell",
 		})
 	}
 	return next

@@ -38,7 +38,7 @@ func newAccessFormat(text string) (accessFormat, error) {
 		name, after, closed := strings.Cut(rest, "}")
 		field := accessFields()[name]
 		if !closed || field == nil {
-			return nil, app.Invalid("unknown field {%s in the access log format: see 'lattice brain --help' for a list", name)
+			return nil, app.Invalid("unknown field {%s in the access log format: see 'lattice brain --help --all' for a list", name)
 		}
 
 		parts = append(parts, func(b []byte, a *router.AccessEntry) []byte { return append(b, escape(field(a))...) })

@@ -134,7 +134,7 @@ const rows = [
   ['update NAME (?:-- .*|--image-command)', (name) => settings('Change the command')(name)],
   ['update NAME -m (\\S+)', settings('Change the memory')],
   ['update NAME -d (\\S+)', settings('Change the disk limit')],
-  ['update NAME (?:…|--help)', (name) => settings('Change the settings')(name)],
+  ['update NAME (?:…|--help.*)', (name) => settings('Change the settings')(name)],
   [
     'update NAME (--add-route .*)',
     (name, flags) => linkToForm('Change the route', `/projects/${projectOf(name)}/domains`, flags),
