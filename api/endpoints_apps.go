@@ -313,7 +313,7 @@ var (
 		Scope:   ByName,
 		Summary: "Remove a service. The error is `conflict` while it is in use.",
 		Returns: "The service was removed.",
-		Params:  []Param{param[bool](InQuery, "data", "Also delete a managed service's data, even if the service was removed earlier.")},
+		Params:  []Param{param[bool](InQuery, "data", "Also delete a database's data, even if the database was removed earlier.")},
 	})
 	ListServiceTemplates = declare[None, []app.DatabaseTemplate]("secrets.listServiceTemplates", "GET /service-templates", Operation{
 		Role:    Viewers,
@@ -332,21 +332,21 @@ var (
 		Role:     Editors,
 		Scope:    ByName,
 		Produces: JSONLines,
-		Summary:  "Move a managed service to another major version. Closing the connection cancels that.",
+		Summary:  "Move a database to another major version. Closing the connection cancels that.",
 		Returns:  "A stream of progress reports. The last line is the result, or an `ErrorBody`.",
 	})
 	ChangeServicePassword = declare[None, DatabaseProgress]("secrets.changeServicePassword", "POST /services/:name/password", Operation{
 		Role:     Editors,
 		Scope:    ByName,
 		Produces: JSONLines,
-		Summary:  "Give a managed service a new password, and restart it and the apps that are bound to it",
+		Summary:  "Give a database a new password, and restart it and the apps that are bound to it",
 		Returns:  "A stream of progress reports. The last line is the result, or an `ErrorBody`.",
 	})
 	RollBackService = declare[None, DatabaseProgress]("secrets.rollBackService", "POST /services/:name/rollback", Operation{
 		Role:     Editors,
 		Scope:    ByName,
 		Produces: JSONLines,
-		Summary:  "Return a managed service to the version and the data from before its upgrade",
+		Summary:  "Return a database to the version and the data from before its upgrade",
 		Params:   []Param{param[string](InQuery, "volume", "The kept volume to return to, such as data-2. The default is the last one.")},
 		Returns:  "A stream of progress reports. The last line is the result, or an `ErrorBody`.",
 	})
@@ -379,7 +379,7 @@ var (
 	BindService = declare[BindingRequest, BindingResult]("secrets.bindService", "PUT /apps/:name/services/:service", Operation{
 		Role:    Editors,
 		Scope:   ByName,
-		Summary: "Bind an app to a service in its project. For a managed service, the app need not exist yet.",
+		Summary: "Bind an app to a service in its project. For a database, the app need not exist yet.",
 		Returns: "What has changed.",
 	})
 	UnbindService = declare[None, BindingResult]("secrets.unbindService", "DELETE /apps/:name/services/:service", Operation{

@@ -3706,7 +3706,7 @@ paths:
           schema: {type: string}
         - name: data
           in: query
-          description: Also delete a managed service's data, even if the service was removed earlier.
+          description: Also delete a database's data, even if the database was removed earlier.
           schema: {type: boolean}
       responses:
         "204":
@@ -3771,7 +3771,7 @@ paths:
     post:
       tags: [secrets]
       operationId: upgradeService
-      summary: Move a managed service to another major version
+      summary: Move a database to another major version
       description: |-
         Closing the connection cancels that.
 
@@ -3807,7 +3807,7 @@ paths:
     post:
       tags: [secrets]
       operationId: rollBackService
-      summary: Return a managed service to the version and the data from before its upgrade
+      summary: Return a database to the version and the data from before its upgrade
       description: For editors and admins.
       x-role: editor
       security:
@@ -3904,7 +3904,7 @@ paths:
     post:
       tags: [secrets]
       operationId: changeServicePassword
-      summary: Give a managed service a new password, and restart it and the apps that are bound to it
+      summary: Give a database a new password, and restart it and the apps that are bound to it
       description: For editors and admins.
       x-role: editor
       security:
@@ -3981,7 +3981,7 @@ paths:
       operationId: bindService
       summary: Bind an app to a service in its project
       description: |-
-        For a managed service, the app need not exist yet.
+        For a database, the app need not exist yet.
 
         For editors and admins.
       x-role: editor

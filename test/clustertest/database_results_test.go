@@ -126,7 +126,7 @@ func (c *databaseCluster) testPasswordOutlastsRollbacks() {
 
 	server := c.Status("db.shop").App
 	server.Env["POSTGRES_PASSWORD"] = "other"
-	c.refuses("service password")(c.UpdateApp(ctx, server, app.RolloutOptions{}, false))
+	c.refuses("database password")(c.UpdateApp(ctx, server, app.RolloutOptions{}, false))
 }
 
 func (c *databaseCluster) testInterruptedPasswordChange() {

@@ -201,7 +201,7 @@ func testDatabaseUpgradeAndRollback(t *testing.T) {
 	}))(t)
 	c.expect("18, old rows, data data-2")
 	expectProtected()
-	c.refuses("service rollback")(c.Rollback(ctx, "db.shop", 0))
+	c.refuses("database rollback")(c.Rollback(ctx, "db.shop", 0))
 
 	c.write("new rows")
 	must(editor.RollBackDatabase(ctx, "db.shop", ignoreStep))(t)
@@ -368,7 +368,7 @@ func testDatabaseKeepsItsData(t *testing.T) {
 	c.refuses("one instance")(c.Scale(ctx, "db.shop", 2))
 	c.refuses("can't replace it")(update(func(a *app.App) { a.ApplySet = "shop" }))
 	c.refuses("needs its volume")(update(func(a *app.App) { a.Volumes = nil }))
-	c.refuses("service upgrade")(update(func(a *app.App) { a.Image = "cluster/shop/postgres:18" }))
+	c.refuses("database upgrade")(update(func(a *app.App) { a.Image = "cluster/shop/postgres:18" }))
 	c.refuses("its own app")(c.SetService(ctx, "db.shop", app.ServiceSpec{App: "web"}))
 	c.refuses("exists")(c.CreateDatabase(ctx, "db.shop", api.DatabaseRequest{Template: "postgres"}))
 

@@ -28,12 +28,12 @@ func (r *run) useDatabase(variant string) error {
 		return err
 	}
 	if r.databaseRecords == 0 {
-		if err := r.sh("ltc service create %s redis --image %s", db, r.pushRedis()); err != nil {
+		if err := r.sh("ltc database create %s redis --image %s", db, r.pushRedis()); err != nil {
 			return err
 		}
 	}
 
-	write := fmt.Sprintf("ltc service shell %s -- -e incr records </dev/null", db)
+	write := fmt.Sprintf("ltc database shell %s -- -e incr records </dev/null", db)
 	if err := errors.Join(r.checkDatabase(), r.sh("%s", write)); err != nil {
 		return err
 	}
@@ -41,14 +41,14 @@ func (r *run) useDatabase(variant string) error {
 
 	switch variant {
 	case "import":
-		return r.sh(`ltc service dump %s ../dump --replace && ! head -c 50 ../dump | ltc service import %[1]s &&
-%s && ltc service import %[1]s ../dump`, db, write)
+		return r.sh(`ltc database dump %s ../dump --replace && ! head -c 50 ../dump | ltc database import %[1]s &&
+%s && ltc database import %[1]s ../dump`, db, write)
 	case "upgrade":
-		return r.sh("ltc service upgrade %s %s", db, r.pushRedis())
+		return r.sh("ltc database upgrade %s %s", db, r.pushRedis())
 	case "rollback":
-		return r.sh("ltc service upgrade %s %s && %s && ltc service rollback %[1]s --yes", db, r.pushRedis(), write)
+		return r.sh("ltc database upgrade %s %s && %s && ltc database rollback %[1]s --yes", db, r.pushRedis(), write)
 	}
-	return r.sh("ltc service bind %s cache", r.source.app())
+	return r.sh("ltc database bind %s cache", r.source.app())
 }
 
 // pushRedis returns an image with a new tag.
@@ -66,7 +66,7 @@ func (r *run) pushRedis() string {
 func (r *run) checkDatabase() error {
 	var got string
 	err := r.await("the database answers", func() bool {
-		out, err := r.machines[0].Shell("/", "ltc service shell "+r.database()+" -- -e incrby records 0").Output()
+		out, err := r.machines[0].Shell("/", "ltc database shell "+r.database()+" -- -e incrby records 0").Output()
 		got = strings.TrimSpace(string(out))
 		return err == nil
 	})

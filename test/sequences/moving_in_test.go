@@ -127,7 +127,7 @@ func (s *shop) declare() error {
 	}
 
 	s.notes++
-	return s.sh(`ltc service shell notes.%s -- -qc 'CREATE TABLE IF NOT EXISTS notes (); INSERT INTO notes DEFAULT VALUES' </dev/null
+	return s.sh(`ltc database shell notes.%s -- -qc 'CREATE TABLE IF NOT EXISTS notes (); INSERT INTO notes DEFAULT VALUES' </dev/null
 		ltc compose run --rm report </dev/null`, s.project)
 }
 
@@ -176,7 +176,7 @@ func (s *shop) checkServices() error {
 		errs = append(errs, s.expectOutput(wrongServices, fmt.Sprintf(script, s.project), fmt.Sprint(s.version, "|", len(s.rows))))
 	}
 	if s.notes > 0 {
-		const script = "ltc service shell notes.%s -- -Atc 'SELECT count(*) FROM notes'"
+		const script = "ltc database shell notes.%s -- -Atc 'SELECT count(*) FROM notes'"
 		errs = append(errs, s.expectOutput(recordsLost, fmt.Sprintf(script, s.project), fmt.Sprint(s.notes)))
 	}
 	if s.primary != "" {
@@ -214,14 +214,14 @@ func (s *shop) importFromProvider() error {
 	if err := s.sh(providersDump, s.db); err != nil {
 		return err
 	}
-	if s.sh("ltc service import %s ../cut", s.db) == nil {
+	if s.sh("ltc database import %s ../cut", s.db) == nil {
 		return violated(badImport, "a dump that was cut off has been imported")
 	}
 	if err := s.checkRows(s.project); err != nil {
 		return err
 	}
 
-	if err := s.thenUndo("ltc service import %s ../dump; ltc service prune %[1]s --yes", s.db); err != nil {
+	if err := s.thenUndo("ltc database import %s ../dump; ltc database prune %[1]s --yes", s.db); err != nil {
 		return err
 	}
 	if !strings.Contains(s.printed(), "aws_s3") || !strings.Contains(s.printed(), "event triggers were left out") {

@@ -78,7 +78,7 @@ var shopSteps = map[string]func(*shop) error{
 	"upgrade":       (*shop).upgrade,
 	"downgrade":     (*shop).upgradeAndGoBack,
 	"import":        (*shop).importDump,
-	"password":      func(s *shop) error { return s.sh("ltc service password %s", s.db) },
+	"password":      func(s *shop) error { return s.sh("ltc database password %s", s.db) },
 	"backup":        (*shop).backUp,
 	"restore":       (*shop).restore,
 	"rewind":        (*shop).rewind,
@@ -152,13 +152,13 @@ func newShop(c *cluster) *shop {
 	must(c.t, tarball.WriteToFile(filepath.Join(r.repo.Dir, "../app.tar"), name.MustParseReference("app"), img))
 
 	s.server = s.pushServer()
-	must(c.t, s.sh("ltc push ../app.tar cluster/%s/app:1; ltc service create %s postgres --image %s", s.project, s.db, s.server))
+	must(c.t, s.sh("ltc push ../app.tar cluster/%s/app:1; ltc database create %s postgres --image %s", s.project, s.db, s.server))
 	if len(c.machines) > 1 {
 		must(c.t, s.sh("ltc volume set %s --copies 1", s.db))
 	}
 
-	must(c.t, s.sh(`ltc service shell %s -- -qc 'CREATE TABLE orders (id int); CREATE TABLE migrations (version int)' </dev/null
-		ltc service bind web.%s db; ltc service bind migrate.%[2]s db`, s.db, s.project))
+	must(c.t, s.sh(`ltc database shell %s -- -qc 'CREATE TABLE orders (id int); CREATE TABLE migrations (version int)' </dev/null
+		ltc database bind web.%s db; ltc database bind migrate.%[2]s db`, s.db, s.project))
 	must(c.t, s.deployAs(composeFile, "ltc deploy"))
 	return s
 }
@@ -276,7 +276,7 @@ func (s *shop) removeKeptVolumes() {
 
 func (s *shop) upgrade() error {
 	s.removeKeptVolumes()
-	return s.sh("ltc service upgrade %s %s", s.db, s.pushServer())
+	return s.sh("ltc database upgrade %s %s", s.db, s.pushServer())
 }
 
 func (s *shop) volumesOfShop() []app.VolumeStatus {
@@ -299,14 +299,14 @@ func (s *shop) upgradeAndGoBack() error {
 	if err := s.upgrade(); err != nil {
 		return err
 	}
-	return s.thenUndo("ltc service rollback %s --yes", s.db)
+	return s.thenUndo("ltc database rollback %s --yes", s.db)
 }
 
 func (s *shop) importDump() error {
-	if err := s.sh("ltc service dump %s ../dump --replace", s.db); err != nil {
+	if err := s.sh("ltc database dump %s ../dump --replace", s.db); err != nil {
 		return err
 	}
-	return s.thenUndo("ltc service import %s ../dump; ltc service prune %[1]s --yes", s.db)
+	return s.thenUndo("ltc database import %s ../dump; ltc database prune %[1]s --yes", s.db)
 }
 
 func (s *shop) backUp() error {
@@ -340,7 +340,7 @@ func (s *shop) rewind() error {
 	if err != nil {
 		return err
 	}
-	return s.thenUndo("ltc service restore %s --at %s --yes", s.db, at)
+	return s.thenUndo("ltc database restore %s --at %s --yes", s.db, at)
 }
 
 // rescue deletes all rows, and copies them back from a second database.
@@ -353,9 +353,9 @@ func (s *shop) rescue() error {
 		return err
 	}
 
-	return s.sh(`ltc service restore %s --at %s --as r%d
-		ltc service shell r%[3]d.%[4]s -- -qc 'COPY orders TO STDOUT' </dev/null | ltc service shell %[1]s -- -c 'COPY orders FROM STDIN'
-		ltc service remove r%[3]d.%[4]s --delete-data --yes`, s.db, at, s.nextNumber(), s.project)
+	return s.sh(`ltc database restore %s --at %s --as r%d
+		ltc database shell r%[3]d.%[4]s -- -qc 'COPY orders TO STDOUT' </dev/null | ltc database shell %[1]s -- -c 'COPY orders FROM STDIN'
+		ltc database remove r%[3]d.%[4]s --delete-data --yes`, s.db, at, s.nextNumber(), s.project)
 }
 
 func (s *shop) forkOrRefresh() error {

@@ -98,7 +98,7 @@ func (m *machine) createProject(ctx context.Context, project string, mb int) err
 
 	_, err = m.script(`pgbench -iq -s $3 $2
 		psql -c CHECKPOINT $2
-		ltc service bind web.$1 db.$1
+		ltc database bind web.$1 db.$1
 		ltc create web.$1 cluster/python -- python -c "$4"`, project, url, fmt.Sprint((mb+scaleMB/2)/scaleMB), lab.VisitsApp)
 	return err
 }

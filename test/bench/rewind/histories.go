@@ -37,9 +37,9 @@ func (m *machine) countWrongRestores(ctx context.Context, count int, r *result) 
 		{"restart", m.command("ltc restart log")},
 		{"failover", func() error { return m.failOver(ctx) }},
 		{"restore", func() error {
-			return m.command("ltc service restore log --yes --at " + moment(phases[1][len(phases[1])/2].began))()
+			return m.command("ltc database restore log --yes --at " + moment(phases[1][len(phases[1])/2].began))()
 		}},
-		{"upgrade", m.command("ltc service upgrade log cluster/postgres:second")},
+		{"upgrade", m.command("ltc database upgrade log cluster/postgres:second")},
 	} {
 		log.Printf("writing after the %s", event.name)
 		if err := event.happen(); err != nil {
@@ -58,8 +58,8 @@ func (m *machine) countWrongRestores(ctx context.Context, count int, r *result) 
 		span := writes[len(writes)-1].began.Sub(writes[0].confirmed) - time.Second
 		at := writes[0].confirmed.Add(time.Second + rand.N(span)).Truncate(time.Second)
 
-		got, err := m.script(`ltc service restore log --at %s --as past >&2; ltc service shell past -- -Atc '%s'
-			ltc service remove past --delete-data --yes >&2; while ltc volumes | grep past >&2; do sleep 0.2; done`, moment(at), readRows)
+		got, err := m.script(`ltc database restore log --at %s --as past >&2; ltc database shell past -- -Atc '%s'
+			ltc database remove past --delete-data --yes >&2; while ltc volumes | grep past >&2; do sleep 0.2; done`, moment(at), readRows)
 		if want := rowsAt(writes, at); err != nil || !slices.Contains(want, got) {
 			log.Printf("%s has %q (%v), and should have one of %q", moment(at), got, err, want)
 			wrong++
@@ -98,13 +98,13 @@ func (m *machine) createOnSecondCell() (err error) {
 		return err
 	}
 
-	return m.command(`ltc cell drain a; ltc service create log postgres --image cluster/postgres:first; ltc cell undrain a
-		ltc volume set log --copies 1; ltc service shell log -- -c 'CREATE TABLE numbers (n bigint)'`)()
+	return m.command(`ltc cell drain a; ltc database create log postgres --image cluster/postgres:first; ltc cell undrain a
+		ltc volume set log --copies 1; ltc database shell log -- -c 'CREATE TABLE numbers (n bigint)'`)()
 }
 
 // failOver cuts off the database's machine once its copy has the archive of all writes. It plugs the machine in again afterwards.
 func (m *machine) failOver(ctx context.Context) error {
-	if err := m.command("sleep 2; ltc service recovery log on; sleep 5")(); err != nil { // that starts a round
+	if err := m.command("sleep 2; ltc database recovery log on; sleep 5")(); err != nil { // that starts a round
 		return err
 	}
 

@@ -19,14 +19,14 @@ func (m *machine) measureSpeed(ctx context.Context, o options, r *result) error 
 	const scaleMB = 15 // pgbench's unit
 
 	log.Printf("filling a database of %d MiB", o.mb)
-	if _, err := m.script("ltc service create db postgres --image cluster/postgres:first; ltc service recovery db off --yes"); err != nil {
+	if _, err := m.script("ltc database create db postgres --image cluster/postgres:first; ltc database recovery db off --yes"); err != nil {
 		return err
 	}
 	url, err := m.url(ctx, "db")
 	if err != nil {
 		return err
 	}
-	if _, err := m.script("pgbench -iq -s %d '%s'; ltc service recovery db on", (o.mb+scaleMB/2)/scaleMB, url); err != nil {
+	if _, err := m.script("pgbench -iq -s %d '%s'; ltc database recovery db on", (o.mb+scaleMB/2)/scaleMB, url); err != nil {
 		return err
 	}
 	if err := m.awaitWindow(ctx, "db"); err != nil {
@@ -53,22 +53,22 @@ func (m *machine) measureSpeed(ctx context.Context, o options, r *result) error 
 
 	r.Speed = new(lab.Round(lab.Median(ratios)))
 	r.Memory = new(lab.Round(lab.Median(extraMB)))
-	_, err = m.script("ltc service remove db plain --delete-data --yes")
+	_, err = m.script("ltc database remove db plain --delete-data --yes")
 	return err
 }
 
 // measureRestore compares the time until the first query with that of pg_restore, which gets both cores.
 func (m *machine) measureRestore(ctx context.Context, r *result) error {
-	const firstQuery = "ltc service shell %s -- -c 'SELECT * FROM pgbench_accounts WHERE aid = 1'"
+	const firstQuery = "ltc database shell %s -- -c 'SELECT * FROM pgbench_accounts WHERE aid = 1'"
 
 	began := time.Now()
-	if _, err := m.script("ltc service restore db --at %s --as plain; "+firstQuery, moment(began), "plain"); err != nil {
+	if _, err := m.script("ltc database restore db --at %s --as plain; "+firstQuery, moment(began), "plain"); err != nil {
 		return err
 	}
 	restore := time.Since(began)
 
-	_, err := m.script(`ltc service recovery plain off --yes
-		ltc service create loaded postgres --image cluster/postgres:first; ltc service recovery loaded off --yes`)
+	_, err := m.script(`ltc database recovery plain off --yes
+		ltc database create loaded postgres --image cluster/postgres:first; ltc database recovery loaded off --yes`)
 	from, fromErr := m.url(ctx, "db")
 	to, toErr := m.url(ctx, "loaded")
 	if err := errors.Join(err, fromErr, toErr); err != nil {
@@ -87,7 +87,7 @@ func (m *machine) measureRestore(ctx context.Context, r *result) error {
 
 	log.Printf("the restore takes %.1f s, and pg_restore %.1f s", restore.Seconds(), load.Seconds())
 	r.Restore = new(lab.Round(restore.Seconds() / load.Seconds()))
-	_, err = m.script("ltc service remove loaded --delete-data --yes")
+	_, err = m.script("ltc database remove loaded --delete-data --yes")
 	return err
 }
 

@@ -21,7 +21,7 @@ export async function create(project, done) {
     title: `Add a database to ${project}`,
     action: 'Create',
     form: { name: 'db', template: 'postgres', image: '' },
-    command: (f) => `ltc service create ${shell(inProject(f.name, project))} ${f.template}${imageFlag(f)}`,
+    command: (f) => `ltc database create ${shell(inProject(f.name, project))} ${f.template}${imageFlag(f)}`,
     body: (f, set) =>
       html`<${Field} f=${f} s=${set} name="name" label="Name" required />
         <${Choice}
@@ -60,7 +60,7 @@ export function bind({ name, used_by }, done) {
     title: `Bind an app to ${shortName(name)}`,
     action: 'Bind',
     form: { app: candidates.length === 1 ? candidates[0] : '' },
-    command: (f) => `ltc service bind ${shell(inProject(f.app || 'APP', project))} ${shortName(name)}`,
+    command: (f) => `ltc database bind ${shell(inProject(f.app || 'APP', project))} ${shortName(name)}`,
     body: (f, set) =>
       html`<${Field} f=${f} s=${set} id="database-client" name="app" label="App" list="database-clients" required />
         <datalist id="database-clients">${candidates.map((candidate) => html`<option value=${candidate} />`)}</datalist>
@@ -84,7 +84,7 @@ export function unbind({ name }, client, done) {
     title: `Unbind ${shortName(client)} from ${shortName(name)}?`,
     action: 'Unbind',
     danger: true,
-    command: `ltc service unbind ${shell(client)} ${shortName(name)}`,
+    command: `ltc database unbind ${shell(client)} ${shortName(name)}`,
     body: html`<p>The app gets new containers without the database's URL. The data doesn't change.</p>`,
     run: async () => {
       await call('DELETE', bindingPath(client, name));
@@ -137,7 +137,7 @@ export function upgrade({ name, server }, report) {
     title: `Upgrade ${shortName(name)}`,
     action: 'Upgrade',
     form: { image: '' },
-    command: (f) => `ltc service upgrade ${name} ${shell(f.image.trim() || 'VERSION')}`,
+    command: (f) => `ltc database upgrade ${name} ${shell(f.image.trim() || 'VERSION')}`,
     body: (f, set) =>
       html`<${Field}
           f=${f}
@@ -162,7 +162,7 @@ export function rollBack({ name, server }, report) {
     title: `Roll back ${shortName(name)}?`,
     action: 'Roll back',
     danger: true,
-    command: `ltc service rollback ${name}`,
+    command: `ltc database rollback ${name}`,
     body: html`<p>
       It returns to ${shortDigests(image)}, with the data in the volume ${volume}. Anything written since that data was
       replaced isn't carried over. It stays in the volume ${server.volume}, and a second rollback returns to that.
@@ -195,7 +195,7 @@ export function restore({ name, server: { recovery } }, report) {
     form: { time: timeValue(windowsOf(recovery.windows).at(-1).until), inPlace: false, as: `${short}-restored` },
     isComplete: (f) => isWithin(windowsOf(recovery.windows), f.time.at) && (f.inPlace || targetOf(f) !== ''),
     command: (f) =>
-      `ltc service restore ${name} --at ${f.time.at === undefined ? 'TIME' : rfc3339(f.time.at)}` +
+      `ltc database restore ${name} --at ${f.time.at === undefined ? 'TIME' : rfc3339(f.time.at)}` +
       (f.inPlace ? '' : ' --as ' + shell(targetOf(f) || 'NAME')),
     body: (f, set) =>
       html`<${TimePicker}
@@ -225,7 +225,7 @@ export function setRecovery({ name }, on, done) {
     title: `Turn ${word} point-in-time recovery for ${shortName(name)}?`,
     action: on ? 'Turn on' : 'Delete the history',
     danger: !on,
-    command: `ltc service recovery ${name} ${word}`,
+    command: `ltc database recovery ${name} ${word}`,
     body: html`<p>${effect} The database doesn't restart.</p>`,
     run: async () => {
       await call('PUT', `${servicePath(name)}/recovery`, { on });
@@ -239,7 +239,7 @@ export function changePassword({ name }, report) {
   ask({
     title: `Give ${shortName(name)} a new password?`,
     action: 'Change the password',
-    command: `ltc service password ${name}`,
+    command: `ltc database password ${name}`,
     body: html`<p>
       The database restarts, and then the apps that are bound to it. Other copies of its URL stop working.
     </p>`,
@@ -254,7 +254,7 @@ export function remove({ name }, done) {
     action: 'Remove',
     danger: true,
     form: { deleteData: false, confirmation: '' },
-    command: (f) => `ltc service remove ${name}${f.deleteData ? ' --delete-data' : ''}`,
+    command: (f) => `ltc database remove ${name}${f.deleteData ? ' --delete-data' : ''}`,
     body: (f, set) =>
       html`<div>
           ${

@@ -184,7 +184,7 @@ function Connection({ service: { name, url_variable } }) {
     ${url && html`<${Copyable} text=${url} label="the URL" />`}
     <h3>From your computer</h3>
     <span>Open the database's command line, or forward a local port for your own tools.</span>
-    <${Copyable} text=${'ltc service shell ' + name} label="the shell command" />
-    <${Copyable} text=${'ltc service tunnel ' + name} label="the tunnel command" />
+    <${Copyable} text=${'ltc database shell ' + name} label="the shell command" />
+    <${Copyable} text=${'ltc database tunnel ' + name} label="the tunnel command" />
   </div>`;
 }
