@@ -28,7 +28,19 @@ var (
 		Params: slices.Concat(logParams, []Param{
 			param[[]string](InQuery, "app", "Only these apps or tasks. The default is all."),
 			param[string](InQuery, "project", "Only projects that match this pattern, such as `shop-*`."),
+			param[bool](InQuery, "builds", "If true, only the output of builds; if false, all but that. The default is both."),
 		}),
+	})
+	SummarizeRequests = declare[None, app.RequestSummary]("logs.summarizeRequests", "GET /projects/:name/requests", Operation{
+		Role:    Viewers,
+		Scope:   ByProject,
+		Summary: "Find a project's slowest and failing paths in the access log. The brain searches for at most 10 seconds.",
+		Returns: "The summary, which says if it is partial.",
+		Params: []Param{
+			param[[]string](InQuery, "app", "Only these apps of the project. The default is all."),
+			param[time.Time](InQuery, "since", "Only requests that ended from this time on."),
+			param[time.Time](InQuery, "until", "Only requests that ended before this time."),
+		},
 	})
 	GetDebugLogs = declare[None, app.LogLine]("logs.getDebugLogs", "GET /debug-logs", Operation{
 		Role:     Admins,
@@ -64,12 +76,13 @@ var (
 		Role:     Viewers,
 		Scope:    ByHandler,
 		OwnCheck: "Another project's app has an empty series, like one that doesn't exist.",
-		Summary:  "Get the recent metrics of an app or cell",
+		Summary:  "Get the recent metrics of an app, a project or a cell",
 		Returns:  "The metrics.",
 		Params: []Param{
-			param[string](InQuery, "app", "The app's name. Set either `app` or `cell`."),
-			param[string](InQuery, "cell", "The cell's ID. Set either `app` or `cell`."),
-			param[string](InQuery, "range", "How far back to go: `1h` (the default), `1d` or `30d`."),
+			param[string](InQuery, "app", "The app's name. Set one of `app`, `project` and `cell`."),
+			param[string](InQuery, "project", "The project's name. Its apps are added up, and each latency is the highest of any app."),
+			param[string](InQuery, "cell", "The cell's ID."),
+			param[string](InQuery, "range", "How far back to go: `1h` (the default), `1d`, `7d` or `30d`."),
 		},
 	})
 	ScrapeMetrics = declare[None, None]("logs.scrapeMetrics", "GET /metrics", Operation{
@@ -124,7 +137,7 @@ var logParams = []Param{
 	param[[]string](InQuery, "source", "Only lines from these sources, such as `APP`, `CELL`, `HEALTH` or `RTR`."),
 	param[[]string](InQuery, "stream", "Only lines from these streams: `stdout`, `stderr` or `event`."),
 	param[[]string](InQuery, "where",
-		"Only JSON lines that meet all these conditions, such as `level=error` or `http.status>=500`."),
+		"Only requests and JSON lines that meet all these conditions, such as `status>=500`, `duration>2s` or `level=error`."),
 	param[uint64](InQuery, "position",
 		"Where the history ends. To resume, pass the highest position or line `id` you got, and `lines=0`."),
 	param[uint64](InResponse, LogPositionHeader,

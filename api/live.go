@@ -94,7 +94,7 @@ type MetricsSeries struct {
 	At      time.Time       `json:"at"`
 	Step    int             `json:"step"`              // seconds between points
 	Points  []*MetricsPoint `json:"points"`            // oldest first; null where nothing was measured
-	Deploys []MetricsDeploy `json:"deploys,omitempty"` // of an app, oldest first
+	Deploys []MetricsDeploy `json:"deploys,omitempty"` // of an app or project, oldest first
 }
 
 // Requests returns the intervals in which an app had requests, oldest first.
@@ -113,6 +113,7 @@ func (s MetricsSeries) Requests() (all []app.RequestCount) {
 
 // A MetricsDeploy is a moment at which an app began to change to a revision.
 type MetricsDeploy struct {
+	App      string    `json:"app,omitempty"` // only in a project's series
 	At       time.Time `json:"at"`
 	Revision uint64    `json:"revision"`
 	Cause    string    `json:"cause"` // the revision's cause, or "rollback"

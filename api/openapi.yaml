@@ -826,7 +826,7 @@ paths:
           schema: {type: string, format: date-time}
         - name: where
           in: query
-          description: Only JSON lines that meet all these conditions, such as `level=error` or `http.status>=500`.
+          description: Only requests and JSON lines that meet all these conditions, such as `status>=500`, `duration>2s` or `level=error`.
           schema: {type: array, items: {type: string}}
       responses:
         "200":
@@ -857,6 +857,10 @@ paths:
           in: query
           description: Only these apps or tasks. The default is all.
           schema: {type: array, items: {type: string}}
+        - name: builds
+          in: query
+          description: If true, only the output of builds; if false, all but that. The default is both.
+          schema: {type: boolean}
         - name: follow
           in: query
           description: Keep the response open, and send new lines as they arrive.
@@ -899,7 +903,7 @@ paths:
           schema: {type: string, format: date-time}
         - name: where
           in: query
-          description: Only JSON lines that meet all these conditions, such as `level=error` or `http.status>=500`.
+          description: Only requests and JSON lines that meet all these conditions, such as `status>=500`, `duration>2s` or `level=error`.
           schema: {type: array, items: {type: string}}
       responses:
         "200":
@@ -911,6 +915,47 @@ paths:
           content:
             application/x-ndjson:
               schema: {$ref: '#/components/schemas/LogLine'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /projects/{name}/requests:
+    get:
+      tags: [logs]
+      operationId: summarizeRequests
+      summary: Find a project's slowest and failing paths in the access log
+      description: |-
+        The brain searches for at most 10 seconds.
+
+        For viewers, editors and admins.
+      x-role: viewer
+      security:
+        - token: []
+      parameters:
+        - name: name
+          in: path
+          required: true
+          description: The project's name.
+          schema: {type: string}
+        - name: app
+          in: query
+          description: Only these apps of the project. The default is all.
+          schema: {type: array, items: {type: string}}
+        - name: since
+          in: query
+          description: Only requests that ended from this time on.
+          schema: {type: string, format: date-time}
+        - name: until
+          in: query
+          description: Only requests that ended before this time.
+          schema: {type: string, format: date-time}
+      responses:
+        "200":
+          description: The summary, which says if it is partial.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/RequestSummary'}
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "404": {$ref: '#/components/responses/NotFound'}
@@ -1804,7 +1849,7 @@ paths:
           schema: {type: string, format: date-time}
         - name: where
           in: query
-          description: Only JSON lines that meet all these conditions, such as `level=error` or `http.status>=500`.
+          description: Only requests and JSON lines that meet all these conditions, such as `status>=500`, `duration>2s` or `level=error`.
           schema: {type: array, items: {type: string}}
       responses:
         "200":
@@ -2186,7 +2231,7 @@ paths:
     get:
       tags: [logs]
       operationId: getMetrics
-      summary: Get the recent metrics of an app or cell
+      summary: Get the recent metrics of an app, a project or a cell
       description: For viewers, editors and admins.
       x-role: viewer
       security:
@@ -2194,15 +2239,19 @@ paths:
       parameters:
         - name: app
           in: query
-          description: The app's name. Set either `app` or `cell`.
+          description: The app's name. Set one of `app`, `project` and `cell`.
           schema: {type: string}
         - name: cell
           in: query
-          description: The cell's ID. Set either `app` or `cell`.
+          description: The cell's ID.
+          schema: {type: string}
+        - name: project
+          in: query
+          description: The project's name. Its apps are added up, and each latency is the highest of any app.
           schema: {type: string}
         - name: range
           in: query
-          description: 'How far back to go: `1h` (the default), `1d` or `30d`.'
+          description: 'How far back to go: `1h` (the default), `1d`, `7d` or `30d`.'
           schema: {type: string}
       responses:
         "200":
@@ -12245,6 +12294,36 @@ components:
         partial:
           description: the text continues in the next line.
           type: boolean
+        request:
+          description: '`request` has the fields of a router''s line about an HTTP request. The API sets it in responses; it isn''t stored.'
+          $ref: '#/components/schemas/LoggedRequest'
+    LoggedRequest:
+      description: 'A LoggedRequest is an HTTP request in the router''s access log. Its texts are printable ASCII: other bytes are percent-encoded.'
+      type: object
+      required: [method, path, pattern, status, duration, client]
+      properties:
+        method:
+          description: such as GET.
+          type: string
+        host:
+          description: in lower case and without the port; the format "combined" has none.
+          type: string
+        path:
+          description: without the query string.
+          type: string
+        pattern:
+          description: the path with :id in place of IDs, and * in place of a very long rest.
+          type: string
+        status:
+          description: '499: the client disconnected before the response.'
+          type: integer
+        duration:
+          description: in seconds; -1 in the format "combined", which has none.
+          type: number
+          format: double
+        client:
+          description: IP address.
+          type: string
     LoginLink:
       description: A LoginLink logs a browser in once, at DASHBOARD/#login=CODE.
       type: object
@@ -12379,6 +12458,9 @@ components:
       type: object
       required: [at, revision, cause]
       properties:
+        app:
+          description: only in a project's series.
+          type: string
         at:
           description: When it happened.
           type: string
@@ -12413,7 +12495,7 @@ components:
           type: [array, "null"]
           items: {$ref: '#/components/schemas/MetricsPoint'}
         deploys:
-          description: of an app, oldest first.
+          description: of an app or project, oldest first.
           type: array
           items: {$ref: '#/components/schemas/MetricsDeploy'}
     NamedToken:
@@ -12865,6 +12947,45 @@ components:
         project:
           description: '`project`, if set, limits the record to the rights of an editor of that project, because a deploy created the record or the user has left.'
           type: string
+    PathSummary:
+      description: A PathSummary describes an app's requests with one method and path pattern. Durations are in seconds, and leave out WebSockets. They are 0 if no request has one. Percentiles are up to 9% too high.
+      type: object
+      required: [app, method, pattern, requests, failed, median, p95, max]
+      properties:
+        app:
+          description: The app's name.
+          type: string
+        method:
+          description: such as GET.
+          type: string
+        pattern:
+          description: see `LoggedRequest.pattern`.
+          type: string
+        requests:
+          description: how many the log has.
+          type: integer
+        failed:
+          description: how many of them have a status of 500 or higher.
+          type: integer
+        median:
+          description: half of the requests took at most this long.
+          type: number
+          format: double
+        p95:
+          description: 95% of the requests took at most this long.
+          type: number
+          format: double
+        max:
+          description: the longest duration.
+          type: number
+          format: double
+        last_failure:
+          description: when the latest failed request ended.
+          type: string
+          format: date-time
+        last_failure_status:
+          description: that request's status.
+          type: integer
     PeerProtocol:
       description: 'A PeerProtocol is a number that identifies the capabilities of a machine''s version of Lattice. This number is the only way to recognize an old peer: never compare versions, or look at the text of an error. Zero means unknown, as for a machine that gossip hasn''t seen, and holds nothing up.'
       type: integer
@@ -14295,6 +14416,29 @@ components:
           description: sum of all durations, in seconds.
           type: number
           format: double
+    RequestSummary:
+      description: A RequestSummary describes the requests in the access log during a time range. `requests` have failed if their status is 500 or higher.
+      type: object
+      required: [requests, failed, slowest, failing, partial]
+      properties:
+        requests:
+          description: how many the log has.
+          type: integer
+        failed:
+          description: how many of them have failed.
+          type: integer
+        slowest:
+          description: at most 20, by their 95th percentile.
+          type: [array, "null"]
+          items: {$ref: '#/components/schemas/PathSummary'}
+        failing:
+          description: at most 20, by their number of failed requests.
+          type: [array, "null"]
+          items: {$ref: '#/components/schemas/PathSummary'}
+        partial:
+          description: '`partial` has a sentence for each reason why requests are missing from the summary, and is empty if none are.'
+          type: [array, "null"]
+          items: {type: string}
     Resources:
       description: Resources describes the capacity of a cell, or the needs of an instance.
       type: object

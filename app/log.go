@@ -52,7 +52,16 @@ type LogLine struct {
 	Source  string    `json:"source"`            // SourceApp, SourceCell, …
 	Text    string    `json:"text"`              // without the trailing newline
 	Partial bool      `json:"partial,omitempty"` // the text continues in the next line
+
+	// Request has the fields of a router's line about an HTTP request. The API sets it in responses; it isn't stored.
+	Request *LoggedRequest `json:"request,omitempty"`
 }
+
+// AccessGUIDPrefix begins the GUIDs of the routers' lines.
+const AccessGUIDPrefix = "rtr."
+
+// IsAccess reports whether l is a line of a router's access log. Nothing that a container prints is.
+func (l LogLine) IsAccess() bool { return l.Stream == Platform && l.Source == SourceRouter }
 
 // IsDropNotice reports whether l is a notice that the lines after the previous line, up to and including l.Seq, were
 // dropped.
@@ -65,18 +74,20 @@ type LogFilter struct {
 	Indexes      []int      // any of these
 	Sources      []string   // any of these, in upper or lower case
 	Streams      []Stream   // any of these
-	Where        []LogField // Text is a JSON object with all of these
+	Where        []LogField // Text is a JSON object or a router's line about a request, with all of these
 }
 
-// A LogField is a condition on a field of a JSON line.
+// DurationField is the name of a request's duration in a LogField. Its Value is in seconds, or has a unit as in 500ms.
+const DurationField = "duration"
+
+// A LogField is a condition on a field of a JSON line, or of a LoggedRequest.
 type LogField struct {
 	Name  string // dots lead into nested objects
 	Op    string // = and != compare text; <, <=, > and >= numbers
 	Value string
 }
 
-// ParseLogField parses a condition such as level=error or http.status>=500. The
-// error is ErrInvalid.
+// ParseLogField parses a condition such as level=error, http.status>=500 or duration>2s. The error is ErrInvalid.
 func ParseLogField(s string) (LogField, error) {
 	if i := strings.IndexAny(s, "=!<>"); i > 0 {
 		for _, op := range []string{"!=", "<=", ">=", "=", "<", ">"} {
@@ -84,14 +95,24 @@ func ParseLogField(s string) (LogField, error) {
 			if !ok {
 				continue
 			}
-			if _, err := strconv.ParseFloat(value, 64); err != nil && op != "=" && op != "!=" {
+
+			f := LogField{s[:i], op, value}
+			if _, err := strconv.ParseFloat(f.InSeconds().Value, 64); err != nil && op != "=" && op != "!=" {
 				return LogField{}, Invalid("invalid condition %.80q: a number must follow %s", s, op)
 			}
-			return LogField{s[:i], op, value}, nil
+			return f, nil
 		}
 	}
 
 	return LogField{}, Invalid("invalid condition %.80q: write it like level=error, level!=debug or status>=500", s)
+}
+
+// InSeconds converts a condition such as duration>500ms to duration>0.5, and returns any other as it is.
+func (f LogField) InSeconds() LogField {
+	if d, err := time.ParseDuration(f.Value); err == nil && f.Name == DurationField {
+		f.Value = strconv.FormatFloat(d.Seconds(), 'f', -1, 64)
+	}
+	return f
 }
 
 // String returns f in the syntax of ParseLogField.

@@ -17,13 +17,18 @@ const WithheldReason = "only editors can see why it has failed"
 // buildPrefix begins the name of every build's task.
 const buildPrefix = "build-"
 
-// ReadsLog reports whether who may read the named log. A build's lines can arrive after the task is gone, so every name
+// IsBuildLog reports whether the named log is a build's. A build's lines can arrive after the task is gone, so every name
 // that a build could have is treated as a build, unless isOrdinary recognizes an app or another kind of task.
+func IsBuildLog(name string, isOrdinary func(name string) bool) bool {
+	return strings.HasPrefix(name, buildPrefix) && !isOrdinary(name)
+}
+
+// ReadsLog reports whether who may read the named log. isOrdinary is as for IsBuildLog.
 func (who Principal) ReadsLog(name string, isOrdinary func(name string) bool) bool {
 	if !who.Sees(name) {
 		return false
 	}
-	return who.ReadsSecrets() || !strings.HasPrefix(name, buildPrefix) || isOrdinary(name)
+	return who.ReadsSecrets() || !IsBuildLog(name, isOrdinary)
 }
 
 // WithholdOutput removes from the Release the text that only editors may read. Package redact calls it on a shallow copy.

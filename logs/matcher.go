@@ -14,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"lattice/app"
+	"lattice/app/accesslog"
 )
 
 // A matcher is a compiled app.LogFilter.
@@ -24,6 +25,7 @@ type matcher struct {
 	required     []anyOf        // the literals that every matching text contains; much faster to check
 	literals     []*literal     // all literals in required
 	folds        bool           // some literals ignore case
+	requestWhere []app.LogField // Where, as it applies to requests
 }
 
 // anyOf are literals of which a text must contain one.
@@ -55,13 +57,8 @@ func newMatcher(f app.LogFilter) (*matcher, error) {
 	}
 
 	for _, w := range f.Where {
-		text := w.Name
-		if w.Op == "=" {
-			text = w.Value + " " + text
-		}
-		m.required = append(m.required, literals(text, false, func(r rune) bool { // JSON encoders escape some of these
-			return r >= utf8.RuneSelf || (!unicode.IsLetter(r) && !unicode.IsDigit(r) && r != '-' && r != '_')
-		})...)
+		m.required = append(m.required, requiredByField(w)...)
+		m.requestWhere = append(m.requestWhere, w.InSeconds())
 	}
 
 	m.literals = slices.Concat(m.required...)
@@ -70,6 +67,29 @@ func newMatcher(f app.LogFilter) (*matcher, error) {
 		m.folds = m.folds || l.fold
 	}
 	return m, nil
+}
+
+// requiredByField returns what every line that meets w contains.
+func requiredByField(w app.LogField) []anyOf {
+	text := w.Name
+	if w.Op == "=" {
+		text = w.Value + " " + text
+	}
+
+	all := literals(text, false, func(r rune) bool { // JSON encoders escape some of these
+		return r >= utf8.RuneSelf || (!unicode.IsLetter(r) && !unicode.IsDigit(r) && r != '-' && r != '_')
+	})
+	if !accesslog.IsField(w.Name) {
+		return all
+	}
+
+	// A router's line has neither the field's name, nor always its value.
+	for i := range all {
+		for _, mark := range accesslog.Marks() {
+			all[i] = append(all[i], &literal{text: []byte(mark), hashes: gramHashes([]byte(mark))})
+		}
+	}
+	return all
 }
 
 // requiredBy returns what every match of re contains.
@@ -182,7 +202,7 @@ func (m *matcher) each(b *builder, wanted func(*entry) bool, fn func(*entry)) er
 	}
 
 	return b.each(func(e *entry, start, end int) {
-		if wanted(e) && m.matchesMeta(&e.LogLine) && mayMatch(start, end) && m.matchesText(b.text[start:end]) {
+		if wanted(e) && m.matchesMeta(&e.LogLine) && mayMatch(start, end) && m.matchesText(b.text[start:end], e.IsAccess()) {
 			e.Text = string(b.text[start:end])
 			fn(e)
 		}
@@ -230,12 +250,24 @@ func (m *matcher) matchesSource(source string) bool {
 	return len(m.Sources) == 0 || slices.ContainsFunc(m.Sources, func(s string) bool { return strings.EqualFold(s, source) })
 }
 
-func (m *matcher) matchesText(text []byte) bool {
+func (m *matcher) matchesText(text []byte, isAccess bool) bool {
 	if m.grep != nil && !m.grep.Match(text) {
 		return false
 	}
-	for _, w := range m.Where {
-		if value, ok := jsonField(text, w.Name); !ok || !holds(value, w) {
+
+	var request app.LoggedRequest
+	if isAccess && len(m.Where) > 0 {
+		request, _ = accesslog.Parse(string(text))
+	}
+
+	for i, w := range m.Where {
+		value, ok := accesslog.Field(request, w.Name)
+		if ok {
+			w = m.requestWhere[i]
+		} else {
+			value, ok = jsonField(text, w.Name)
+		}
+		if !ok || !holds(value, w) {
 			return false
 		}
 	}

@@ -152,6 +152,41 @@ func TestWhere(t *testing.T) {
 	}
 }
 
+func TestWhereFindsRequests(t *testing.T) {
+	s := logstest.Open(t)
+	ls := lines("a", 1, 6)
+	for i, text := range []string{
+		`1.2.3.4 "GET web.lab/orders/17?page=2 HTTP/1.1" 200 512 0.0150s to 0@10.0.0.2:8080`,
+		`1.2.3.4 "POST web.lab/pay HTTP/1.1" 502 - 2.5000s to -`,
+		`{"client":"::1","method":"GET","host":"web.lab","target":"/orders/18","code":500,"took":0.7}`,
+		`1.2.3.4 - - [02/Jan/2026:03:04:05 +0000] "GET /pay HTTP/1.1" 404 9 "-" "-"`,
+		`1.2.3.4 "GET web.lab/forged HTTP/1.1" 500 512 9.0000s to -`, // this line and the next are the app's own
+		`{"status":503,"duration":3}`,
+	} {
+		ls[i].Text = text
+		if i < 4 {
+			ls[i].Stream = app.Platform
+			ls[i].Source = app.SourceRouter
+		}
+	}
+
+	add(t, s, ls...)
+	for condition, want := range map[string]string{
+		"status>=500": "236", "status=404": "4", "status!=200": "2346", "path=/pay": "24", "path=/orders/17": "1", "path=/forged": "",
+		"pattern=/orders/:id": "13", "duration>500ms": "23", "duration>2": "26", "duration<1s": "13", "method=POST": "2",
+		"host=web.lab": "123", "client=::1": "3", "code=500": "3", "level=error": "",
+	} {
+		w, err := app.ParseLogField(condition)
+		got := ""
+		for _, l := range search(t, s, app.LogFilter{Where: []app.LogField{w}}, -1) {
+			got += fmt.Sprint(l.Seq)
+		}
+		if err != nil || got != want {
+			t.Errorf("%s: got lines %q, want %q; %v", condition, got, want, err)
+		}
+	}
+}
+
 func TestWrongClockKeepsTheOrder(t *testing.T) {
 	s := logstest.Open(t)
 	ls := lines("a", 1, 3)

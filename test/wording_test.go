@@ -27,6 +27,9 @@ var textReaders = map[string]string{
 	"only text gets through, so both sides share a constant": `
 		app.ParseActor cells.newPullError cloudfoundry.stagingError registry.IsTemporary`,
 
+	"it reads the access log, whose formats don't change, and a test checks it against the router": `
+		app.parseText`,
+
 	"it only rearranges a message, or looks for a name in it": `
 		app.Findings cells.registryMessage cli.startHint cloudfoundry.createDesired cloudfoundry.parseManifestApp store.noRoom`,
 

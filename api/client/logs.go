@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"strconv"
+	"time"
 
 	"lattice/api"
 	"lattice/app"
@@ -24,6 +25,15 @@ func (c *Client) LogsOfApps(ctx context.Context, names []string, opt api.LogOpti
 // shop-*.
 func (c *Client) LogsOfProject(ctx context.Context, project string, opt api.LogOptions, fn func(app.LogLine) error) error {
 	return c.logs(ctx, api.SearchLogs.With("project", project), opt, fn)
+}
+
+// RequestSummary returns the slowest and failing paths of a project, or only of the apps in names. A zero time means no limit.
+func (c *Client) RequestSummary(ctx context.Context, project string, names []string, since, until time.Time) (app.RequestSummary, error) {
+	e := api.SummarizeRequests.At(project).With("app", names)
+	for name, values := range api.LogFilterValues(app.LogFilter{Since: since, Until: until}) {
+		e = e.With(name, values)
+	}
+	return call(ctx, c, e, nil)
 }
 
 // DebugLogs is like Logs for Lattice's own log, from all nodes. The Source of each line is the node's name.

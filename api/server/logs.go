@@ -53,9 +53,18 @@ func (s *server) searchLogs(c *gin.Context) {
 		return
 	}
 
+	isWanted := func(string) bool { return true }
+	if c.Query("builds") != "" {
+		ordinary := s.ordinaryLogs(names)
+		wantsBuilds := boolQuery(c, "builds")
+		isWanted = func(name string) bool {
+			return app.IsBuildLog(name, func(name string) bool { return ordinary[name] }) == wantsBuilds
+		}
+	}
+
 	s.streamLogs(c, names, func(name string) bool {
 		in, _ := path.Match(pattern, app.ProjectOf(name))
-		return in && name != app.DebugLogApp && who.Sees(name) && (len(names) == 0 || slices.Contains(names, name))
+		return in && isWanted(name) && name != app.DebugLogApp && who.Sees(name) && (len(names) == 0 || slices.Contains(names, name))
 	})
 }
 
@@ -91,7 +100,7 @@ func (s *server) streamLogs(c *gin.Context, named []string, apps func(string) bo
 
 	c.Header(api.LogPositionHeader, strconv.FormatUint(q.Position, 10))
 	s.stream(c, func(ctx context.Context, out *stream) error {
-		each := func(lines []app.LogLine) error { return send(out, lines...) }
+		each := func(lines []app.LogLine) error { return send(out, withRequests(lines)...) }
 		if err := s.searchInTurn(ctx, callerOf(c), q, opt.Lines, each); err != nil || !opt.Follow {
 			return err
 		}

@@ -3,6 +3,7 @@ package server
 import (
 	"math"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/gin-gonic/gin"
@@ -17,6 +18,9 @@ type MetricsHistory interface {
 	// Series returns the metrics of an app or cell during the last span, which is at most 30 days.
 	Series(of MetricsSubject, span time.Duration) api.MetricsSeries
 
+	// ProjectSeries is like Series for all apps of a project together.
+	ProjectSeries(project string, span time.Duration) api.MetricsSeries
+
 	// Latest returns the newest point of every app and cell.
 	Latest() api.LatestMetrics
 
@@ -30,17 +34,24 @@ type MetricsSubject struct{ App, Cell string }
 
 func (s *server) showHistory(c *gin.Context) (api.MetricsSeries, error) {
 	of := MetricsSubject{App: c.Query("app"), Cell: c.Query("cell")}
-	if (of.App == "") == (of.Cell == "") {
-		return api.MetricsSeries{}, app.Invalid("missing query parameter: add either ?app=NAME or ?cell=ID")
+	project := c.Query("project")
+	given := slices.DeleteFunc([]string{of.App, of.Cell, project}, func(name string) bool { return name == "" })
+	if len(given) != 1 {
+		return api.MetricsSeries{}, app.Invalid("missing query parameter: add one of ?app=NAME, ?project=NAME and ?cell=ID")
 	}
 
-	span := map[string]time.Duration{"1h": time.Hour, "1d": 24 * time.Hour, "30d": 30 * 24 * time.Hour}[c.DefaultQuery("range", "1h")]
+	const day = 24 * time.Hour
+	span := map[string]time.Duration{"1h": time.Hour, "1d": day, "7d": 7 * day, "30d": 30 * day}[c.DefaultQuery("range", "1h")]
 	if span == 0 {
-		return api.MetricsSeries{}, app.Invalid("invalid query parameter range=%.40q: use 1h, 1d or 30d", c.Query("range"))
+		return api.MetricsSeries{}, app.Invalid("invalid query parameter range=%.40q: use 1h, 1d, 7d or 30d", c.Query("range"))
 	}
 
 	var out api.MetricsSeries
-	if s.cfg.MetricsHistory != nil && (of.App == "" || callerOf(c).Sees(of.App)) {
+	switch who := callerOf(c); {
+	case s.cfg.MetricsHistory == nil:
+	case project != "" && who.HasProject(project):
+		out = s.cfg.MetricsHistory.ProjectSeries(project, span)
+	case of.Cell != "", of.App != "" && who.Sees(of.App):
 		out = s.cfg.MetricsHistory.Series(of, span)
 	}
 	out.Points = nonNil(out.Points)

@@ -42,6 +42,7 @@ func (s *server) routes() []route {
 		noBodies(api.RemoveApp, s.removeApp),
 		raw(api.GetLogs, s.showLogs),
 		raw(api.SearchLogs, s.searchLogs),
+		outOnly(api.SummarizeRequests, s.summarizeRequests),
 		raw(api.ExecInApp, s.execApp),
 		outOnly(api.ListRoutes, s.listRoutes),
 		raw(api.GetEvents, s.showEvents),

@@ -25,7 +25,7 @@ func logFilterFlags(cmd *cobra.Command) func(now time.Time) (app.LogFilter, erro
 	indexes := f.StringSliceP("index", "i", nil, "only the instance with this `INDEX`; may be repeated")
 	sources := f.StringSlice("source", nil, "only this `SOURCE`: APP, RTR, CELL, HEALTH, LOG or UNVERIFIED; may be repeated")
 	streams := f.StringSlice("stream", nil, "only this `STREAM`: stdout, stderr or event; may be repeated")
-	where := f.StringArray("where", nil, "only JSON lines that meet a `CONDITION` like level=error or 'http.status>=500'; may be repeated")
+	where := f.StringArray("where", nil, "only requests and JSON lines that meet a `CONDITION` like 'status>=500'; may be repeated")
 
 	return func(now time.Time) (app.LogFilter, error) {
 		for _, s := range *sources {

@@ -19,7 +19,7 @@ import (
 
 func newLogs(st *cmdutil.Streams) *cobra.Command {
 	t := client.LogTail{Warn: st.Warn}
-	var once, follow bool
+	var once, follow, summary bool
 	cmd := &cobra.Command{
 		Use:     "logs [APP|TASK]…",
 		Aliases: []string{"lg"},
@@ -27,12 +27,17 @@ func newLogs(st *cmdutil.Streams) *cobra.Command {
 		Long: `Print the logs of apps and tasks in chronological order, then follow new lines until you
 press Ctrl-C. Without a name, print the whole project's logs.
 
+--where selects JSON lines by any field, and requests by status, duration, method, host,
+path, pattern (such as /orders/:id) or client.
+
 TIME is either relative (90s, 15m, 2h or 3d ago) or a local time: 14:30, 2026-12-24,
 "2026-12-24 14:30". RFC 3339 works too.`,
 		Example: strings.ReplaceAll(`ltc logs hello
 ltc logs web api --since 2d --grep '(?i)timeout' --no-follow
 ltc logs web --since 14:30 --until 14:35 --index 2 --stream stderr
-ltc logs --project shop --where level=error`, "ltc", st.Program),
+ltc logs --project shop --where level=error
+ltc logs web --where 'status>=500' --where 'duration>2s'
+ltc logs --project shop --summary --since 12h`, "ltc", st.Program),
 		Args: cobra.ArbitraryArgs,
 	}
 
@@ -42,6 +47,7 @@ ltc logs --project shop --where level=error`, "ltc", st.Program),
 	tail := cmd.Flags().String("tail", "", "as in Docker, print the last `N` lines, or all, and exit unless -f is given; on its own, follow")
 	cmd.Flag("tail").NoOptDefVal = "follow"
 	cmdutil.AdviseOnFlags(cmd, "t timestamps", "'ltc logs APP' follows the logs, and always shows times")
+	cmd.Flags().BoolVar(&summary, "summary", false, "show the slowest and failing paths instead, by default of the last 24 hours")
 	filter := logFilterFlags(cmd)
 	out := cmdutil.FormatFlag(cmd)
 
@@ -64,6 +70,9 @@ ltc logs --project shop --where level=error`, "ltc", st.Program),
 		}
 		if t.Filter, err = filter(time.Now()); err != nil {
 			return cmdutil.UsageError(cmd, "%v", err)
+		}
+		if summary {
+			return runLogSummary(cmd, st, *out, project, names, t.Filter)
 		}
 		if !t.Filter.Since.IsZero() && !cmd.Flags().Changed("lines") {
 			t.Lines = client.AllLines

@@ -354,3 +354,24 @@ func TestWithRollbacks(t *testing.T) {
 		}
 	}
 }
+
+func TestProjectAddsUpItsApps(t *testing.T) {
+	using := func(n float32) sample {
+		return sample{created: start, values: [valueCount]float32{cpu: n, requests: n, median: n, p95: 2 * n}}
+	}
+	deployed := using(2)
+	deployed.deploys = []api.MetricsDeploy{{At: start, Revision: 2, Cause: "update"}}
+
+	b := newBrain(t)
+	b.run(interval, samples{{App: "web.shop"}: using(1), {App: "web.blog"}: using(50), cell: using(70)})
+	b.run(interval, samples{{App: "web.shop"}: using(1), {App: "api.shop"}: deployed})
+
+	got := b.projectView("shop", b.now.Add(-interval), time.Hour)
+	want := []*api.MetricsPoint{{cpu: 1, requests: 1, median: 1, p95: 2}, {cpu: 3, requests: 3, median: 2, p95: 4}}
+	if !reflect.DeepEqual(got.Points, want) || len(got.Deploys) != 1 || got.Deploys[0].App != "api.shop" {
+		t.Errorf("got the CPU values %v and %+v", cpuOf(got), got)
+	}
+	if got := b.projectView(app.DefaultProject, b.now, time.Hour); len(got.Points) > 0 {
+		t.Errorf("a cell counts for the default project: %v", cpuOf(got))
+	}
+}

@@ -33,6 +33,11 @@ type resolution struct{ step, span time.Duration }
 // Each point of a resolution is the mean of points of the previous resolution.
 var resolutions = [...]resolution{{interval, time.Hour}, {5 * time.Minute, 24 * time.Hour}, {2 * time.Hour, maxAge}}
 
+// resolutionFor returns the index of the finest resolution that covers a span.
+func resolutionFor(span time.Duration) int {
+	return slices.IndexFunc(resolutions[:], func(r resolution) bool { return r.span >= min(span, maxAge) })
+}
+
 // start returns the start of the step that a Unix time is in.
 func (r resolution) start(at int64) int64 { return at - at%int64(r.step.Seconds()) }
 
@@ -188,7 +193,7 @@ func (s *series) recent(resolution int, now time.Time, span time.Duration) point
 
 // view returns the last span in the finest resolution that covers it.
 func (s *series) view(now time.Time, span time.Duration) api.MetricsSeries {
-	i := slices.IndexFunc(resolutions[:], func(r resolution) bool { return r.span >= min(span, maxAge) })
+	i := resolutionFor(span)
 	out := api.MetricsSeries{Step: int(resolutions[i].step.Seconds())}
 	if ps := s.recent(i, now, span); len(ps) > 0 {
 		index := func(p point) int { return int(p.At-ps[0].At) / out.Step }

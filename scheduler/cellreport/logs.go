@@ -17,12 +17,11 @@ func CheckLogs(cell string, lines []app.LogLine, mayHaveRun func(name string) bo
 			l.Index = 0
 		}
 
-		isAccessLine := l.Stream == app.Platform && l.Source == app.SourceRouter
 		switch {
 		case l.IsDropNotice(): // routers send these, too
 		case l.App == app.DebugLogApp:
 			l.Source = cell
-		case isAccessLine: // every router serves all apps
+		case l.IsAccess(): // every router serves all apps
 		case lastBelieved != nil && l.App == lastBelieved.App:
 		default:
 			believed, known := verdicts[l.App]

@@ -152,6 +152,7 @@ func (a *apiTour) readEverything() {
 		/schedules /schedules/yearly /images /images/allowed /registries /volumes /secrets /services /log-drains /session /cells /rebalance
 		/strays /projects /project-summaries /hosts /named-tokens /domains /features /doctor /problems
 		/doctor/cluster /apps/web/explanation /tasks/job/explanation /cells/a/explanation
+		/history?project=default&range=7d /logs?builds=false /projects/default/requests?app=web&since=2000-01-01T00:00:00Z
 		/live /history?app=web /history?cell=a&range=30d /metrics /apps?watch=true /apps/web?watch=true
 		/tasks?watch=true /tasks/job?watch=true /builds?watch=true /schedules?watch=true /schedules/yearly?watch=true /cells?watch=true
 		/events?lines=-1 /events?follow=true&since=1&app=web&project=*&kind=app /apps/web/logs?lines=-1 /logs?follow=true&project=def*

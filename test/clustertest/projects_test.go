@@ -115,6 +115,7 @@ func testLimitedUsersSeeOnlyTheirProjects(t *testing.T) {
 
 		for _, path := range []string{
 			"/events?app=web.zebra&lines=-1", "/events?project=zebra", "/events?project=*&lines=-1", "/history?app=web.zebra",
+			"/history?project=zebra",
 		} {
 			if text := who.read(t, c, "/api/v1"+path); strings.Contains(text, "web.zebra") ||
 				(strings.Contains(path, "history") && !strings.Contains(text, `"points":[]`)) {

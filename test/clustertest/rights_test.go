@@ -70,6 +70,7 @@ admin editor viewer shop-editor shop-viewer:
 	GET /backup-status
 	GET /projects/:name/previews
 	GET /logs
+	GET /projects/:name/requests
 	GET /variables
 	GET /secrets
 	GET /services

@@ -31,7 +31,7 @@ func (ps *Programs) find(name string) (Program, bool) {
 }
 
 // Serve is the default command, which responds with GREETING and the instance's index, and obeys these paths:
-// /exit/CODE, /print/TEXT, /sleep/DURATION. After the stop signal, Serve finishes open requests.
+// /exit/CODE, /print/TEXT, /sleep/DURATION, /status/CODE. After the stop signal, Serve finishes open requests.
 func Serve(p *Process) int {
 	ended := make(chan int, 1)
 	mux := http.NewServeMux()
@@ -48,6 +48,10 @@ func Serve(p *Process) int {
 	})
 
 	mux.HandleFunc("/print/{text}", func(_ http.ResponseWriter, r *http.Request) { p.Println(r.PathValue("text")) })
+	mux.HandleFunc("/status/{code}", func(w http.ResponseWriter, r *http.Request) {
+		code, _ := strconv.Atoi(r.PathValue("code"))
+		w.WriteHeader(code)
+	})
 	mux.HandleFunc("/sleep/{time}", func(w http.ResponseWriter, r *http.Request) {
 		d, _ := time.ParseDuration(r.PathValue("time"))
 		select {

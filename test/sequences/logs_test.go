@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
+	"time"
 
 	"lattice/api"
 	"lattice/app"
@@ -23,6 +25,12 @@ func (r *run) readLogs(meanwhile string) error {
 	r.note("# request %s", path)
 	if code := r.visitPath(r.visitor, password, path); code != http.StatusOK {
 		return violated(noRest, "the service is said to run, but has answered with the status %d", code)
+	}
+
+	if meanwhile == "search" { // the access log only waits in a router's memory, so it doesn't outlast the others
+		if err := r.findRequest(mark); err != nil {
+			return err
+		}
 	}
 
 	var err error
@@ -51,4 +59,30 @@ func (r *run) readLogs(meanwhile string) error {
 		return violated(wrongLines, "got:\n%swant:\n%s", got, want)
 	}
 	return err
+}
+
+// findRequest waits until the request with mark in its query is found by its fields, and is in the project's summary.
+func (r *run) findRequest(mark string) error {
+	r.note("ltc logs %s --no-follow --where path=/print --where status=200 --grep %s", r.source.app(), mark)
+	where := []app.LogField{{Name: "path", Op: "=", Value: "/print"}, {Name: "status", Op: "=", Value: "200"}}
+	search := api.LogOptions{Lines: -1, LogFilter: app.LogFilter{Grep: mark, Where: where}}
+	var ended time.Time
+	err := r.await("the request is in the access log", func() bool {
+		err := r.api.Logs(r.ctx, r.source.app(), search, func(l app.LogLine) error {
+			ended = l.At
+			return nil
+		})
+		return err == nil && !ended.IsZero()
+	})
+	if err != nil {
+		return err
+	}
+
+	r.note("ltc logs --project %s --summary", r.source.project)
+	sum, err := r.api.RequestSummary(r.ctx, r.source.project, nil, ended, ended.Add(time.Millisecond))
+	isListed := slices.ContainsFunc(sum.Slowest, func(p app.PathSummary) bool { return p.Pattern == "/print" })
+	if err != nil || !isListed {
+		return violated(wrongLines, "the summary lacks /print: got %+v, %v", sum, err)
+	}
+	return nil
 }

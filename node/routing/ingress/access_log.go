@@ -61,7 +61,8 @@ func (l *accessLog) add(a *router.AccessEntry) {
 	s := l.apps[a.App]
 	if s == nil {
 		l.guids++
-		s = &appAccess{guid: fmt.Sprintf("rtr.%s.%d", l.processID, l.guids), limit: rate.NewLimiter(accessLinesPerSecond, accessBurst)}
+		guid := fmt.Sprintf("%s%s.%d", app.AccessGUIDPrefix, l.processID, l.guids)
+		s = &appAccess{guid: guid, limit: rate.NewLimiter(accessLinesPerSecond, accessBurst)}
 		l.apps[a.App] = s
 	}
 	if done.After(s.updatedAt) {
@@ -148,7 +149,8 @@ func (l *accessLog) flush(now time.Time) {
 
 // appendAccessText appends the line about a request or connection in the
 // default format. Values sent by the client are quoted, so that they can't
-// forge other fields.
+// forge other fields. Package accesslog parses these lines, also those that
+// older routers send.
 func appendAccessText(b []byte, a *router.AccessEntry) []byte {
 	b = append(b, a.Client...)
 	b = append(b, ' ')

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/accesslog"
 	"lattice/logs"
 	"lattice/logs/logstest"
 	"lattice/router"
@@ -19,6 +20,31 @@ func access(name string, at time.Time) *router.AccessEntry {
 		App: name, Index: 2, Addr: "10.0.0.2:8080", Method: "GET", Host: "web.lab", Target: "/a?b=\"\x1b[2J", Proto: "HTTP/1.1",
 		Client: "1.2.3.4", UserAgent: "me", Time: at, Duration: 1500 * time.Microsecond, Status: 200, BytesSent: 512, ID: "r1",
 	}
+}
+
+// Package accesslog must read what the router writes, whatever a client sends.
+func FuzzAccessLinesAreRead(f *testing.F) {
+	f.Add("/a?b=\"\x1b[2J", "me")
+	f.Add(`/x" 200 1 0.0001s to -`, `" 200 1 0.0001s to -`)
+	f.Add("/"+strings.Repeat("é", 3000), "\n")
+	f.Fuzz(func(t *testing.T, target, agent string) {
+		a := access("web", time.Now())
+		a.Target = "/" + target
+		a.UserAgent = agent
+		a.Status = 503
+		for name, duration := range map[string]float64{"": 0.0015, "json": 0.0015, "combined": -1} {
+			format, err := newAccessFormat(name)
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			line := string(format(nil, a))
+			r, ok := accesslog.Parse(line)
+			if !ok || r.Status != 503 || r.Duration != duration || r.Method != "GET" || r.Client != "1.2.3.4" || !strings.HasPrefix(r.Path, "/") {
+				t.Errorf("format %q: got %+v from %s", name, r, line)
+			}
+		}
+	})
 }
 
 func TestAccessLog(t *testing.T) {
