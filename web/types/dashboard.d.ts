@@ -12,3 +12,6 @@ interface StoredCell {
   spec: API.CellStatus;
   ids: Set<string>;
 }
+
+/** A component's properties. T has those that hold values of the API; the others aren't checked. */
+type Props<T> = T & Record<string, any>;

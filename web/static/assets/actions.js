@@ -4,6 +4,7 @@ import { app, call } from './api.js';
 import { Checkbox, Choice, ask, go } from './ui.js';
 import { count } from './format.js';
 
+/** @param {API.LiveApp} spec */
 const named = (spec) => spec?.volumes?.some((v) => !v.source.includes('://'));
 const inFlight = (n) => Math.max(1, Math.floor(n / 4));
 export const steps = (n, spec) =>
@@ -13,6 +14,7 @@ export const steps = (n, spec) =>
     : html`New containers start before old ones stop,
       ${inFlight(n) === 1 ? 'one at a time' : `${inFlight(n)} at a time`}. No request fails.`;
 
+/** @param {API.LiveApp} spec */
 export function scale(spec) {
   ask({
     title: `Scale ${spec.name}`,
@@ -39,6 +41,7 @@ export function scale(spec) {
   });
 }
 
+/** @param {API.LiveApp} spec */
 function said(spec, n) {
   const d = n - spec.instances;
   if (!Number.isInteger(n) || n < 0) return 'Enter the number of instances.';
@@ -59,6 +62,7 @@ function said(spec, n) {
   return 'Nothing changes.';
 }
 
+/** @param {API.LiveApp} spec */
 export function restart(spec) {
   ask({
     title: `Restart ${spec.name}`,
@@ -72,6 +76,7 @@ export function restart(spec) {
   });
 }
 
+/** @param {API.LiveInstance} i */
 export function replace(i) {
   ask({
     title: `Replace ${i.app}/${i.index}`,
@@ -89,6 +94,7 @@ export function replace(i) {
   });
 }
 
+/** @param {API.LiveApp} spec */
 export function update(spec) {
   ask({
     title: `Update the image of ${spec.name}`,
@@ -136,6 +142,7 @@ export function update(spec) {
   });
 }
 
+/** @param {API.LiveApp} spec */
 export function stop(spec) {
   ask({
     title: `Stop ${spec.name}`,
@@ -153,10 +160,12 @@ export function stop(spec) {
   });
 }
 
+/** @param {API.LiveApp} spec */
 export async function start(spec) {
   await call('POST', `${app(spec.name)}/start`);
 }
 
+/** @param {API.LiveApp} spec */
 export function remove(spec) {
   ask({
     title: `Remove ${spec.name}`,
@@ -193,6 +202,7 @@ export function remove(spec) {
   });
 }
 
+/** @param {API.LiveApp} spec */
 export function rollback(spec, revision) {
   ask({
     title: `Go back to revision ${revision}`,

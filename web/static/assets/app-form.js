@@ -90,6 +90,7 @@ export function FieldGroups({ fields, typed, errors = [], disabled, change, over
   );
 }
 
+/** @param {Props<{ field: API.FormField }>} props */
 function FormField({ field, errors, overrule, ...control }) {
   const id = 'field-' + field.name;
   const isInvalid = errors.length > 0;
@@ -111,6 +112,7 @@ function FormField({ field, errors, overrule, ...control }) {
   </div>`;
 }
 
+/** @param {Props<{ field: API.FormField }>} props */
 function Control({ field, text, change, readonly, ...attributes }) {
   if (field.kind === 'switch') {
     const toggle = (e) => change(e.target.checked ? 'true' : '');

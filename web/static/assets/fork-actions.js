@@ -20,6 +20,7 @@ export function expiry({ expires_at, purpose }) {
 }
 
 // ForkLogin shows the user name and password for a fork's addresses, on request.
+/** @param {{ fork: API.ForkStatus }} props */
 export function ForkLogin({ fork }) {
   const [details, setDetails] = useState();
   const reveal = () => get(forkPath(fork.name)).then(setDetails, showError);
@@ -89,6 +90,7 @@ export function createFork(project) {
 }
 
 // changeFork edits a fork's expiry, outgoing connections and password.
+/** @param {API.ForkStatus} fork */
 export function changeFork(fork, done) {
   ask({
     title: `Change ${fork.name}`,

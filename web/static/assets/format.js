@@ -24,6 +24,7 @@ export const volumeName = (v) =>
   !v.project ? `${v.app}/${v.name}/${v.index}` : v.project === 'default' ? v.name : `${v.name}.${v.project}`;
 
 // since returns the time from t until now, or until end.
+/** @param {string | number} t @param {string | number} [end] */
 export function since(t, end = Date.now()) {
   if (!t) return '';
   const s = Math.max(0, (new Date(end).getTime() - new Date(t).getTime()) / 1000);

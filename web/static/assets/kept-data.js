@@ -13,6 +13,7 @@ const Advice = ({ remedy, label }) =>
     ? html`<${Copyable} text=${['ltc', ...remedy.command.map(shell)].join(' ')} label=${label} />`
     : html`<div>${remedy.effect}</div>`;
 
+/** @param {{ k: API.KeptData }} props */
 const Choices = ({ k }) =>
   html`<details class="small">
     <summary>Get it back, or delete it</summary>
@@ -24,6 +25,7 @@ const Choices = ({ k }) =>
     </div>
   </details>`;
 
+/** @param {{ k: API.KeptData }} props */
 const Row = ({ k }) =>
   html`<tr>
     <td class="wrap">

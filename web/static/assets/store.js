@@ -73,6 +73,7 @@ export function useStore(pause = 0) {
 }
 
 // stateOf returns one word for an instance. Pages ask it instead of combining flags; it follows app/instance_state.go.
+/** @param {API.LiveInstance} i */
 export function stateOf(i) {
   if (i.stopping || i.draining) return 'leaving';
   if (i.paused) return 'paused';
@@ -86,6 +87,7 @@ export function stateOf(i) {
 export const upCount = (a) => a.n.running + a.n.unready;
 
 // hasTerminal reports whether a terminal can be opened in an instance.
+/** @param {API.LiveInstance} i */
 export const hasTerminal = (i) => i.state === 'RUNNING' && (!i.paused || !!i.resumes);
 
 export const noCounts = () => ({
@@ -105,6 +107,7 @@ export const noCounts = () => ({
 
 // tally adds n to an app's count of the state of an instance. Sleeping instances also count as running,
 // and a short pause, such as a backup's, changes no count.
+/** @param {API.LiveInstance} i */
 function tally(a, i, n) {
   const state = stateOf(i.resumes ? { ...i, paused: false } : i);
   a.n[state] += n;
@@ -139,6 +142,7 @@ function drop(id) {
   store.instances.delete(id);
 }
 
+/** @param {API.LiveInstance} i */
 function put(i) {
   drop(i.id);
   store.instances.set(i.id, i);

@@ -117,6 +117,7 @@ export function Empty({ title, icon, children }) {
 }
 
 // summary returns the severity and a short name of an app's state.
+/** @param {StoredApp} a */
 export function summary(a) {
   const want = a.spec.stopped || a.spec.held ? 0 : a.spec.instances,
     n = a.n;

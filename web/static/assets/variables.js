@@ -57,6 +57,7 @@ export function valuesOf(list) {
 
 // changeVariables edits an app's environment. It shows values only if the user has revealed them, and sends
 // only what the user has changed, so that it doesn't undo what others have changed in the meantime.
+/** @param {API.LiveApp} spec */
 export function changeVariables(spec, revealed) {
   const had = spec.env ?? [];
   const changed = (f) => f.list.filter((v) => v.name && v.value !== undefined && v.value !== revealed?.[v.name]),

@@ -23,6 +23,7 @@ const copyOptions = [
 ];
 
 // changeVolumeSettings edits the settings of a single volume.
+/** @param {API.VolumeStatus} v */
 export const changeVolumeSettings = (v, done) =>
   edit({
     subject: volumeName(v),

@@ -12,6 +12,7 @@ export const AddMachineButton = () =>
 
 // joinScript returns the commands that download Lattice from the brain at address, and install it. curl verifies the brain with
 // the cluster's CA, under the name api.ServerName. The token only passes through pipes, so no process list shows it.
+/** @param {API.NewJoinToken} token */
 function joinScript({ token, ca }, address) {
   const brain = /:\d+$/.test(address) ? address : address + ':7443';
   return [
@@ -25,6 +26,7 @@ function joinScript({ token, ca }, address) {
   ].join('\n');
 }
 
+/** @param {{ token: API.NewJoinToken }} props */
 function Commands({ token }) {
   const [address, setAddress] = useState(new URL(session.info.api_url || location.origin).host);
   return html`<div class="card pad stack fit">
@@ -78,6 +80,7 @@ function Start({ created }) {
     <//>`;
 }
 
+/** @param {Props<{ token: API.JoinTokenStatus }>} props */
 function OpenToken({ token, done }) {
   const revoke = () =>
     ask({

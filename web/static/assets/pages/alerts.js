@@ -13,6 +13,7 @@ const SHOWN = 5; // on the first page
 const silencedLast = (list = []) => list.toSorted((a, b) => Number(!!a.silenced_until) - Number(!!b.silenced_until));
 const mayManage = (x) => (x.project ? mayChange() : isAdmin());
 
+/** @param {API.Alert} a */
 const silence = (a, done) =>
   ask({
     title: 'Silence this alert',
@@ -43,11 +44,13 @@ const silence = (a, done) =>
     },
   });
 
+/** @param {API.Alert} a */
 function toneOf(a) {
   if (a.silenced_until || a.rule === 'new-version') return 'info';
   return a.expires ? '' : 'bad';
 }
 
+/** @param {Props<{ a: API.Alert }>} props */
 function Alert({ a, done }) {
   return html`<div class="note ${toneOf(a)}">
     <div>
@@ -134,6 +137,7 @@ const addReceiver = (done) =>
     },
   });
 
+/** @param {Props<{ r: API.AlertReceiver }>} props */
 function Receiver({ r, done }) {
   /** @type {`/alert-receivers/${string}`} */
   const path = `/alert-receivers/${encodeURIComponent(r.name)}`;
@@ -164,6 +168,7 @@ function Receiver({ r, done }) {
   </tr>`;
 }
 
+/** @param {Props<{ s: API.Silence }>} props */
 function Silence({ s, done }) {
   const end = () => call('DELETE', `/silences/${encodeURIComponent(s.id)}`).then(done, (e) => toast(e.message));
   return html`<tr>

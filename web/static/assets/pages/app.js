@@ -55,6 +55,7 @@ export function App({ name, tab = '' }) {
     ${tab === 'events' && html`<${EventList} query=${'app=' + encodeURIComponent(name)} />`}`;
 }
 
+/** @param {{ spec: API.LiveApp }} props */
 function Actions({ spec }) {
   const start = () => act.start(spec).then(() => toast(`${spec.name} is starting.`), showError);
   const unpause = () =>
@@ -73,6 +74,7 @@ function Actions({ spec }) {
 }
 
 // hasRecovered reports whether an app runs again after a failed update, which Rollout already explains.
+/** @param {StoredApp} a */
 const hasRecovered = (a) => a.spec.rollout?.state === 'FAILED' && summary(a)[0] === 'ok';
 
 // dataNote says what a failed update means for the app's volumes.
@@ -84,6 +86,7 @@ function dataNote({ name, instances, rollout: { data = {} } }) {
   return data.restored ? `Its volumes were rolled back to the snapshot ${data.snapshot}.` : '';
 }
 
+/** @param {{ spec: API.LiveApp }} props */
 function Rollout({ spec }) {
   const r = spec.rollout;
   if (!r || r.state === 'DONE') return null;
@@ -125,6 +128,7 @@ const words = {
   created: ['', 'created'],
 };
 
+/** @param {{ a: StoredApp }} props */
 function Instances({ a }) {
   const list = instancesOf(a),
     may = mayChange();
@@ -164,6 +168,7 @@ function Instances({ a }) {
     }`;
 }
 
+/** @param {Props<{ i: API.LiveInstance }>} props */
 function Instance({ i, may }) {
   const state = stateOf(i),
     [kind, word] = words[state === 'unready' && i.health === 'unhealthy' ? i.health : state] ?? ['', i.state],

@@ -13,6 +13,7 @@ const filters = [
   ['stopped', 'Stopped'],
 ];
 
+/** @param {StoredApp} a */
 function matches(a, text, filter) {
   if (
     text &&
@@ -26,6 +27,7 @@ function matches(a, text, filter) {
   return true;
 }
 
+/** @param {StoredApp} a */
 export function usageOf(a) {
   let memory = 0,
     cpu = 0;
@@ -130,6 +132,7 @@ export function Apps() {
     }`;
 }
 
+/** @param {Props<{ a: StoredApp }>} props */
 function Row({ a, o }) {
   const { spec } = a,
     [memory, cpu] = usageOf(a),

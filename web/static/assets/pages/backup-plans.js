@@ -17,10 +17,11 @@ const retention = [
 const proposedPlan = { cron: '@daily', keep: 7, keep_weekly: 4, keep_monthly: 6 };
 
 const rulesOf = (plan) => retention.filter(([key]) => plan[key] > 0);
+/** @param {Partial<API.BackupPlan>} scope */
 const subjectOf = ({ project, volume }) => (volume ? volumeName(volume) : (project ?? 'the cluster'));
 
 // commandOf returns the command that backs up a scope with the options in a form.
-/** @param {{ project?: string, volume?: API.VolumeStatus }} scope @param {{ stop?: boolean, max_pause?: string }} [options] */
+/** @param {{ project?: string, volume?: API.VolumeKey }} scope @param {{ stop?: boolean, max_pause?: string }} [options] */
 function commandOf({ project, volume }, { stop, max_pause } = {}) {
   const whole = project ? '--project ' + project : '--cluster';
   const parts = [volume ? volumeName(volume) : whole, stop && '--stop', max_pause && '--max-pause ' + shell(max_pause)];
@@ -60,6 +61,7 @@ export function Plans({ plans, project, backups }) {
   <//>`;
 }
 
+/** @param {Props<{ plan: API.BackupPlan }>} props */
 function Actions({ plan, backups }) {
   if (!isAdmin() && !plan.project_owned) return html`<span class="hint">Only an admin can change it.</span>`;
   const label = 'the plan for ' + subjectOf(plan);
@@ -71,6 +73,7 @@ function Actions({ plan, backups }) {
     </button>`;
 }
 
+/** @param {Partial<API.BackupPlan>} scope */
 async function savePlan({ project, cluster, volume }, plan) {
   if (!volume) return call('PUT', '/backup-plans', { project, cluster, plan });
 
@@ -105,6 +108,7 @@ function Options({ f, s }) {
 }
 
 // editPlan changes a plan, or creates one for a scope.
+/** @param {API.BackupPlan} plan */
 export function editPlan(plan, { warn, load }) {
   const isNew = !plan.cron;
   const keepFlags = (f) => rulesOf(f).map(([key]) => ` --${key.replace('_', '-')} ${f[key]}`);

@@ -6,6 +6,7 @@ import { askJob, runJob } from '../data-forms.js';
 import { isAdmin } from '../session.js';
 import { shell } from '../format.js';
 
+/** @param {Props<{ status: API.BackupStatus }>} props */
 export function Storage({ status, load }) {
   const buttons = html`<button onClick=${() => changeLocation(status, load)}>Change location</button> ${
       status.passphrase &&
@@ -22,6 +23,7 @@ export function Storage({ status, load }) {
 }
 
 // LocalLocation warns if backups go to a directory. Only admins know the location.
+/** @param {Props<{ status: API.BackupStatus }>} props */
 export function LocalLocation({ status, children }) {
   if (!status.location?.startsWith('/')) return null;
   return html`<p class="small warn">
@@ -31,6 +33,7 @@ export function LocalLocation({ status, children }) {
 }
 
 // StorageProblems reports the missing and damaged backups of a project, or of all projects.
+/** @param {Props<{ status: API.BackupStatus }>} props */
 export function StorageProblems({ status, project, load }) {
   const repositories = status.repositories.filter((r) => !project || r.project === project);
   if (!repositories.some((r) => r.missing_since))
@@ -143,6 +146,7 @@ const locations = {
   },
 };
 
+/** @param {API.BackupStatus} status */
 function changeLocation(status, done) {
   const kinds = Object.entries(locations).map(([kind, { text }]) => [kind, text]);
   const optionsOf = (f) => locations[f.kind].options.map(([key]) => [key, f[key]?.trim()]).filter(([, value]) => value);

@@ -14,9 +14,12 @@ import { Drills } from './drills.js';
 
 const LIST_POLL_MS = 60000; // the list is read from the backups' server
 
+/** @param {API.VolumeBackup} backup */
 const isOfVolume = (backup) => !!backup.volume?.name && !backup.problem;
+/** @param {API.VolumeBackup} backup */
 const projectOfBackup = (backup) => (isOfVolume(backup) ? projectOfVolume(backup.volume) : backup.project);
 
+/** @param {API.VolumeBackup} backup */
 function sourceOf(backup) {
   if (backup.problem) return `${backup.name}: ${backup.problem}`;
   if (backup.state) return "the cluster's state";

@@ -116,6 +116,7 @@ function Zones({ cells }) {
   );
 }
 
+/** @param {{ spec: API.CellStatus }} props */
 export function CellState({ spec }) {
   if (spec.state === 'DEAD') return html`<span class="tag bad">dead</span>`;
   if (spec.slow_until) return html`<span class="tag warn">slow</span>`;

@@ -30,6 +30,7 @@ const Findings = ({ list, done }) =>
     ${list.map((f) => html`<${Finding} finding=${f} done=${done} />`)}
   </ul>`;
 
+/** @param {{ loss: API.MachineLoss }} props */
 function Loss({ loss }) {
   const names = (list, note = '') => list && list.join(', ') + note;
   const cell = (...lines) =>

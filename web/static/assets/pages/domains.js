@@ -11,6 +11,7 @@ import { certificateState } from './routes.js';
 
 const CHECK_INTERVAL = 15000; // milliseconds
 
+/** @param {API.CheckedHost} entry */
 const routeOf = (entry) => entry.host + (entry.path ?? '');
 
 export function Domains({ project, apps }) {
@@ -84,6 +85,7 @@ function State({ of: [kind, word, explanation] }) {
   </td>`;
 }
 
+/** @param {Props<{ entry: API.CheckedHost }>} props */
 function Host({ entry, hosts, reload }) {
   const route = routeOf(entry);
   const verb = entry.redirects_to ? 'Stop redirecting' : 'Redirect';
@@ -178,6 +180,7 @@ function addDomain(services) {
   });
 }
 
+/** @param {API.CheckedHost} entry */
 function changeRedirect(entry, done) {
   const route = routeOf(entry),
     service = shortName(entry.app),

@@ -45,6 +45,7 @@ export function Drills({ project, status, load }) {
   <//>`;
 }
 
+/** @param {{ drill: API.Drill }} props */
 function Result({ drill: { running, error, fork, passed_at } }) {
   if (running) return html`<span class="tag warn">running</span>`;
   if (error)

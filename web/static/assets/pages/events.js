@@ -99,6 +99,7 @@ function NoEvents({ loading, searching }) {
 }
 
 // Subject links to what an event is about. For deploys and forks, e.app has their name and project, and is no app.
+/** @param {{ e: API.Event }} props */
 function Subject({ e }) {
   if (e.app && e.kind.startsWith('deploy.'))
     return html`<a href=${`/projects/${projectOf(e.app)}/deploys`}>${shortName(e.app)}</a>`;

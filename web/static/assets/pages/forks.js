@@ -75,6 +75,7 @@ function Lists({ project, settings, loadSettings }) {
     <${Previews} project=${project} forks=${forks} settings=${settings.previews ?? {}} loadSettings=${loadSettings} />`;
 }
 
+/** @param {Props<{ fork: API.ForkStatus }>} props */
 function Row({ fork, load }) {
   return html`<tr>
     <td class="nowrap">
@@ -95,6 +96,7 @@ function Row({ fork, load }) {
   </tr>`;
 }
 
+/** @param {Props<{ fork: API.ForkStatus }>} props */
 function Actions({ fork, kind = '', load, removed }) {
   if (fork.state === 'removing') return null;
   return html`<button class=${kind} aria-label=${'Change ' + fork.name} onClick=${() => changeFork(fork, load)}>

@@ -198,6 +198,7 @@ function Stored({ images }) {
 }
 
 // origin shows where an image came from.
+/** @param {API.StoredImage} i */
 function origin(i) {
   if (i.built)
     return html`<span title=${`by ${i.built.by}, task ${i.built.task}`}
@@ -207,6 +208,7 @@ function origin(i) {
   return i.cached ? 'another registry' : 'pushed here';
 }
 
+/** @param {{ i: API.StoredImage }} props */
 function Row({ i }) {
   return html`<tr>
     <td>
@@ -233,6 +235,7 @@ function Row({ i }) {
   </tr>`;
 }
 
+/** @param {API.Registry} r */
 const way = (r) => (r.plain_http ? 'without TLS' : r.insecure ? 'TLS, not verified' : r.ca ? 'TLS, private CA' : 'TLS');
 
 function Registries({ list }) {

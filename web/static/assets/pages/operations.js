@@ -11,9 +11,12 @@ const MAX_ROWS = 200;
 
 const tones = { waiting: 'warn', running: 'warn', succeeded: 'ok', failed: 'bad', interrupted: 'bad' };
 
+/** @param {API.Operation} o */
 const isOpen = (o) => !o.ended_at;
+/** @param {API.Operation} o */
 const targetOf = (o) => o.subject || o.projects?.join(' and ') || 'the cluster';
 
+/** @param {API.Operation} o */
 const cancel = (o, done) =>
   ask({
     title: `Cancel the ${o.kind} of ${targetOf(o)}`,
@@ -36,6 +39,7 @@ const Steps = ({ steps }) =>
     </ol>
   </details>`;
 
+/** @param {Props<{ o: API.Operation }>} props */
 function Row({ o, reload }) {
   const detail = o.step || o.error;
   return html`<tr>

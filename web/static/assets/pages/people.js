@@ -25,6 +25,7 @@ function invitationLink({ code }) {
 
 const Name = ({ f, s }) => html`<${Field} f=${f} s=${s} name="name" label="Name" required />`;
 
+/** @param {API.UserStatus} u */
 function logsInWith(u) {
   if (u.pending) return u.invited_until ? `invited until ${moment(u.invited_until)}` : 'the invitation has expired';
   return u.password ? 'password, token' : 'token';

@@ -21,6 +21,7 @@ const enableCommand = (project, branches) => ['ltc preview enable', project, ...
 const sync = (project) => call('POST', `${repositoryPath(project)}/sync`).catch(showError);
 
 // Previews lists a project's previews. forks are all its forks, and settings its settings for previews.
+/** @param {Props<{ settings: API.PreviewSettings }>} props */
 export function Previews({ project, forks, settings, loadSettings }) {
   const [{ value: previews, error }, loadPreviews] = usePolled(previewsPath(project), FORK_POLL_MS);
   const [{ value: repositories, error: sourceError }] = usePolled(inProject('/repositories', project), 30000);
@@ -68,6 +69,7 @@ function Buttons(context) {
     <button onClick=${() => create(context)}><${Icon} name="Plus" />New preview</button>`;
 }
 
+/** @param {Props<{ settings: API.PreviewSettings }>} props */
 function HowToStart({ project, repository, settings }) {
   if (!mayChange()) return 'Editors can create one.';
   if (repository && !settings.branches) return 'Turn previews on, and the branches of your repository get one each.';
@@ -121,6 +123,7 @@ function Actions({ preview: { project, branch, state, trigger }, fork, load }) {
   }`;
 }
 
+/** @param {Props<{ settings: API.PreviewSettings }>} props */
 function editSettings({ project, repository, settings, load }) {
   const flagsOf = (f) => `${f.max ? ' --max ' + f.max : ''} --data=${!!f.data} --public=${!!f.public}`;
   ask({
@@ -194,6 +197,7 @@ const BranchField = ({ f, s, label }) =>
   html`<${Field} f=${f} s=${s} name="branch" label=${label} placeholder="feature/cart" required />`;
 
 // createFromRepository adds a branch to the patterns, so that the brain deploys it and keeps it up to date.
+/** @param {Props<{ settings: API.PreviewSettings }>} props */
 function createFromRepository({ project, repository, settings, load }) {
   const patternsOf = (f) => [...new Set([...(settings.branches ?? []), f.branch.trim()])];
   ask({
@@ -220,6 +224,7 @@ function createFromRepository({ project, repository, settings, load }) {
 }
 
 // createFromFile creates a preview without a repository, and opens the page that deploys to it.
+/** @param {Props<{ settings: API.PreviewSettings }>} props */
 function createFromFile({ project, settings, load }) {
   const page = location.pathname;
   askJob({

@@ -115,6 +115,7 @@ function Services({ apps }) {
   </div>`;
 }
 
+/** @param {Props<{ a: StoredApp }>} props */
 function Service({ a, needs }) {
   const { spec } = a,
     ports = [...(spec.tcp_routes ?? []), ...(spec.chosen_ports ?? [])].filter((r) => r.external);

@@ -25,6 +25,7 @@ const buildLimits = [
 ];
 const noLimit = -1;
 
+/** @param {Props<{ project: API.Project }>} props */
 function Usage({ project, resource: { key, label, text } }) {
   const used = project.usage?.[key] ?? 0,
     limit = project.quota?.[key];
@@ -36,6 +37,7 @@ function Usage({ project, resource: { key, label, text } }) {
 }
 
 // notes returns what the columns don't show.
+/** @param {API.Project} project */
 function notes(project) {
   const {
     fork,
@@ -64,6 +66,7 @@ function notes(project) {
   ].filter(Boolean);
 }
 
+/** @param {API.Project} project */
 function changeQuota(project, load) {
   const fields = [...resources, ...buildLimits];
   const flags = (f) => fields.map((r) => ` --${r.flag} ${f[r.key] === '' ? 'none' : f[r.key]}`).join('');
@@ -89,6 +92,7 @@ function changeQuota(project, load) {
   });
 }
 
+/** @param {API.Project} project */
 function changeDomains(project, load) {
   const had = project.domains ?? [],
     wanted = (f) => f.domains.split(/[\s,]+/).filter(Boolean);
@@ -126,6 +130,7 @@ function changeDomains(project, load) {
   });
 }
 
+/** @param {Props<{ project: API.Project }>} props */
 function Row({ project, load }) {
   return html`<tr>
     <td class="main">

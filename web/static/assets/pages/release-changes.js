@@ -6,6 +6,7 @@ import { Checkbox, Failure, Icon, Section, ask, showError } from '../ui.js';
 import { FileChanges, Plan, changedFiles } from '../plan.js';
 
 // ReleaseChanges compares a successful release with another in the project's list, at first with its predecessor.
+/** @param {Props<{ release: API.Release }>} props */
 export function ReleaseChanges({ release, list }) {
   const [chosen, choose] = useState();
   const others = list.filter(
@@ -58,6 +59,7 @@ function Comparison({ from, to }) {
 const isSameSet = (a, b) => a.name === b.name && a.by_hand === b.by_hand;
 
 // hasLaterSnapshot reports whether a later deploy in the project's list took a snapshot before it began.
+/** @param {API.Release} release */
 export const hasLaterSnapshot = (release, list) =>
   list.some((d) => isSameSet(d, release) && d.number > release.number && d.snapshot);
 
@@ -67,6 +69,7 @@ const dataLabel = ({ only }) =>
   only ? `Also roll back a part of the data: ${only.join(', ')}` : 'Also roll the data back';
 
 // RollBack is a button that shows the plan for going back to a release. started is called with the new release.
+/** @param {Props<{ release: API.Release }>} props */
 export function RollBack({ release, list, started, quiet }) {
   const [busy, setBusy] = useState(false);
   const request = { project: release.project, release: release.number };

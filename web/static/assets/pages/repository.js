@@ -40,6 +40,7 @@ function PushCommands({ project }) {
   </div>`;
 }
 
+/** @param {API.RepositoryStatus} r */
 const stopFollowing = (r, done) =>
   ask({
     title: 'Stop following the repository',
@@ -57,6 +58,7 @@ const stopFollowing = (r, done) =>
     },
   });
 
+/** @param {API.RepositoryStatus} r */
 const resetSettings = (r, done) =>
   ask({
     title: 'Undo the settings made by hand',
@@ -74,6 +76,7 @@ const resetSettings = (r, done) =>
     },
   });
 
+/** @param {Props<{ r: API.RepositoryStatus }>} props */
 function Repository({ r, load }) {
   const [webhook, setWebhook] = useState(),
     path = repositoryPath(r.project),

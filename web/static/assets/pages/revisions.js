@@ -5,6 +5,7 @@ import { moment } from '../format.js';
 import { Changes, Commit } from '../ui.js';
 import { rollback } from '../actions.js';
 
+/** @param {{ spec: API.LiveApp }} props */
 export function Revisions({ spec }) {
   const [list, set] = useState(null),
     [error, setError] = useState('');

@@ -42,6 +42,7 @@ function useCertificates(routeCount) {
 }
 
 // certificateState returns the severity, a short name and an explanation.
+/** @param {API.HostCertificate} certificate */
 export function certificateState({ source, expires_at, error }) {
   const until = expires_at && 'Valid until ' + moment(expires_at);
   const kind = Date.parse(expires_at) < Date.now() ? 'bad' : 'ok';
@@ -59,7 +60,9 @@ function Certificate({ of }) {
 }
 
 const bracketed = (ip) => (ip.includes(':') ? `[${ip}]` : ip);
+/** @param {API.RouteStatus} r */
 const portRange = (r) => r.external + (r.last_external ? '-' + r.last_external : '');
+/** @param {API.RouteStatus} r */
 const address = (r) =>
   r.external
     ? `${r.protocol ?? 'tcp'} ${bracketed(r.address ?? '')}:${portRange(r)}${r.host ? ' ' + r.host : ''}`
@@ -67,6 +70,7 @@ const address = (r) =>
 
 // link returns the URL of a route; undefined for TCP and UDP routes, wildcards, and localhost:PORT,
 // which is the router's machine.
+/** @param {API.RouteStatus} r */
 function link(r) {
   if (r.external || r.host.startsWith('*') || r.host.includes(':')) return undefined;
   const { protocol, port } = new URL(session.info.router_url);
@@ -76,6 +80,7 @@ function link(r) {
 }
 
 // state summarises the backends of a route.
+/** @param {API.RouteStatus} r */
 function state(r) {
   const out = r.backends.filter((b) => b.ejected || b.ejected_by?.length).length;
   if (r.problem) return ['bad', 'no port', r.problem];
@@ -143,6 +148,7 @@ function RouteList() {
     }`;
 }
 
+/** @param {Props<{ r: API.RouteStatus }>} props */
 function Row({ r, o, certificates }) {
   const certificate = !r.external && certificates.get(r.host);
   const name = r.apps[0],

@@ -27,6 +27,7 @@ function useAppDetail(spec, path) {
   return result;
 }
 
+/** @param {{ spec: API.LiveApp }} props */
 function SettingsForm({ spec }) {
   const { value: fields, error } = useAppDetail(spec, `${app(spec.name)}/form`);
   const [edits, setEdits] = useState({}); // by field: the typed text, and the value that the user saw before
@@ -91,6 +92,7 @@ function PendingChanges({ changes, hasSource }) {
     </div>`;
 }
 
+/** @param {{ spec: API.LiveApp }} props */
 function Environment({ spec }) {
   const [values, setValues] = useState(null);
   useEffect(() => setValues(null), [spec.revision]); // revealed values may have changed
@@ -121,6 +123,7 @@ function Environment({ spec }) {
   <//>`;
 }
 
+/** @param {{ spec: API.LiveApp }} props */
 function AllSettings({ spec }) {
   const { value: settings = [], error } = useAppDetail(spec, `${app(spec.name)}/settings`);
   const rows = [

@@ -10,6 +10,7 @@ import { useWatched } from '../watched.js';
 /** @returns {`/tasks/${string}`} */
 export const taskPath = (name) => `/tasks/${encodeURIComponent(name)}`;
 
+/** @param {API.Task} t */
 export function taskState(t) {
   if (t.state === 'COMPLETED')
     return t.cancelled ? ['', 'cancelled'] : t.failed ? ['bad', 'failed'] : ['ok', 'succeeded'];
@@ -25,10 +26,12 @@ export function TaskState({ t }) {
   return html`<span class="tag ${kind}"><span class="dot" aria-hidden="true"></span>${word}</span>`;
 }
 
+/** @param {API.Task} t */
 const took = (t) =>
   !t.started_at ? '–' : t.ended_at ? seconds(Date.parse(t.ended_at) - Date.parse(t.started_at)) : since(t.started_at);
 const seconds = (ms) => (ms < 60000 ? (ms / 1000).toFixed(1) + ' s' : Math.round(ms / 60000) + ' min');
 
+/** @param {API.Task} t */
 const cancel = (t) =>
   ask({
     title: `Cancel ${t.name}`,
@@ -41,6 +44,7 @@ const cancel = (t) =>
       return `${t.name} is cancelled.`;
     },
   });
+/** @param {API.Task} t */
 const remove = (t) =>
   ask({
     title: `Delete ${t.name}`,

@@ -46,16 +46,19 @@ export function ProjectVariables({ project }) {
 }
 
 // valueOf finds the value of a listed variable among the project's own and remembered values.
+/** @param {API.Variable} v */
 function valueOf(v, { values = {}, remembered = {} }) {
   const all = [...Object.values(values), ...Object.values(remembered).flatMap((set) => set.values ?? [])];
   return all.find((other) => other.name === v.name && other.from === v.from && other.file === v.file)?.value ?? '';
 }
 
+/** @param {API.Variable} v */
 function origin(v) {
   if (v.from) return `remembered from ${v.file ?? 'the shell'} in ${v.from}`;
   return v.repository ? `set by ${v.user}, only for ${v.repository}` : `set by ${v.user}`;
 }
 
+/** @param {API.Variable} v */
 const row = (v, revealed) =>
   html`<tr>
     <td>

@@ -23,6 +23,7 @@ const states = {
   filling: ['warn', 'being filled', 'an upgrade or a restore is writing to it'],
 };
 
+/** @param {API.VolumeStatus} v */
 const remove = (v, done) =>
   ask({
     title: `Delete ${name(v)}`,
@@ -45,6 +46,7 @@ const remove = (v, done) =>
     },
   });
 
+/** @param {{ v: API.VolumeStatus }} props */
 function Snapshots({ v }) {
   const own = (v.image?.snapshots ?? []).filter((s) => s.kind !== 'stranded'),
     stranded = v.stranded ?? [];
@@ -59,7 +61,7 @@ function Snapshots({ v }) {
       .map(
         (s) =>
           html`<div class="small nowrap" title=${moment(s.at)}>
-            <code>${s.name}</code> ${s.kind}${s.cell && ` on ${s.cell}`}, ${since(s.at)} ago
+            <code>${s.name}</code> ${s.kind}${'cell' in s && ` on ${s.cell}`}, ${since(s.at)} ago
           </div>`,
       )}
   </details>`;
@@ -67,6 +69,7 @@ function Snapshots({ v }) {
 
 const OLD_COPY_MS = 60000;
 
+/** @param {{ v: API.VolumeStatus }} props */
 function Copies({ v }) {
   return html`${v.copy_status?.map((c) => {
       const behind = !c.current_at || Date.now() - Date.parse(c.current_at) > OLD_COPY_MS;
@@ -117,8 +120,10 @@ export function VolumeTable({ list, load, inFork }) {
   </div>`;
 }
 
+/** @param {API.VolumeStatus} v */
 const conflictText = (v) => `Not updated, because the app has changed them too: ${v.conflicts.join(', ')}`;
 
+/** @param {Props<{ v: API.VolumeStatus }>} props */
 function Row({ v, shown, may, inFork, load }) {
   const role = { kept: 'replaced', filling: 'filling' }[v.role];
   const state = role && isCurrent(v) && v.state !== 'LOST' ? role : v.state;
@@ -142,6 +147,7 @@ function Row({ v, shown, may, inFork, load }) {
   </tr>`;
 }
 
+/** @param {Props<{ v: API.VolumeStatus }>} props */
 function Actions({ v, inFork, load }) {
   const isUnwell = v.away || v.state === 'LOST' || v.problem;
   const canFailOver = isCurrent(v) && isUnwell && v.copy_status?.some((c) => c.current_at);
