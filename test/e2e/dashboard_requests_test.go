@@ -41,7 +41,8 @@ func TestDashboardAsksForWhatItShows(t *testing.T) {
 	pages := [][2]string{
 		{"/apps/web.shop", "Volumes"}, {"/projects/shop", "Data has no backup"}, {"/projects/shop/deploys", "Releases"},
 		{"/projects/shop/variables", "Add a secret"}, {"/projects/shop/domains", "web-shop."}, {"/projects/shop/data", "passphrase"},
-		{"/projects/shop/forks", "No forks"}, {"/projects/shop/settings", "No extra permissions"},
+		{"/projects/shop/metrics", "of which"}, {"/projects/shop/forks", "No forks"},
+		{"/projects/shop/settings", "No extra permissions"},
 	}
 	for _, page := range pages {
 		b.goTo(page[0])

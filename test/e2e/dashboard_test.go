@@ -177,9 +177,9 @@ func (b *browser) createSample() {
 func (b *browser) followLog(brain *host) {
 	b.t.Helper()
 	b.click("Logs")
-	b.see("APP/0")
-	brain.mustGet("hello."+domain, "/?mark=seen-by-the-browser")
-	b.see("seen-by-the-browser")
+	b.until("the log has lines", "document.querySelector('.log .line')")
+	brain.mustGet("hello."+domain, "/port")
+	b.see("GET /port → 200")
 	b.fill("input[aria-label='Filter lines']", "no line has this")
 	b.see("0 lines")
 

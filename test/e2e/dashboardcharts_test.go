@@ -101,11 +101,11 @@ func (b *browser) charts(h *host) {
 	b.t.Helper()
 	// The line of a chart is drawn in the accent colour, which is blue; all else is grey.
 	const hasLine = `((c) => c && c.getContext('2d').getImageData(0, 0, c.width, c.height).data.some(
-		(v, i, all) => i % 4 == 2 && all[i + 1] > 200 && v - all[i - 2] > 60))(document.querySelectorAll('.plot canvas')[1])`
+		(v, i, all) => i % 4 == 2 && all[i + 1] > 200 && v - all[i - 2] > 60))(document.querySelector('.plot[aria-label^=Memory] canvas'))`
 	b.open("/apps/db")
 	b.see("2 deploys, last: revision 2 (update)")
 
-	for _, r := range []struct{ button, words string }{{"30 days", "30 days"}, {"Day", "day"}, {"Hour", "hour"}} {
+	for _, r := range []struct{ button, words string }{{"30 days", "30 days"}, {"Week", "week"}, {"Day", "day"}, {"Hour", "hour"}} {
 		b.click(r.button)
 		b.until("the memory of the last "+r.words+" is drawn", fmt.Sprintf(`document.querySelector('.plot[aria-label*="last %s"]') && %s`,
 			r.words, hasLine))

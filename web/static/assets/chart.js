@@ -1,16 +1,23 @@
 // Charts of time series.
 import { html, useEffect, useRef, useState } from './lib.js';
-import { bytes, moment } from './format.js';
+import { bytes, clock, moment } from './format.js';
+import { shortName } from './store.js';
 import uPlot from './vendor/uPlot.js';
 
 const css = (name) => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
 
 const DAY = 86400; // seconds
 
+const TIME_STEPS = [10, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 10800, 21600, 43200].concat(
+  [1, 2, 3, 5, 7, 10, 15].map((n) => n * DAY),
+);
+const LEAST_DRAG = 8; // pixels; less is a click
+
 function tick(t, step) {
-  const d = new Date(t * 1000);
-  if (step >= DAY) return d.toLocaleDateString(undefined, { month: 'short', day: 'numeric' });
-  return `${d.getHours()}:${String(d.getMinutes()).padStart(2, '0')}`;
+  const time = clock(t * 1000);
+  if (step >= DAY || time === '00:00:00')
+    return new Date(t * 1000).toLocaleDateString(undefined, { month: 'short', day: 'numeric' });
+  return step < 60 ? time : time.slice(0, 5);
 }
 
 // dots returns the indexes of the values that end a line, which may be too short to see without them.
@@ -32,7 +39,7 @@ function drawDeploys(u, deploys) {
   ctx.setLineDash([3 * k, 3 * k]);
   for (const d of deploys) {
     const x = Math.round(u.valToPos(d.time, 'x', true)) + 0.5;
-    if (x < bbox.left) continue;
+    if (x < bbox.left || x > bbox.left + bbox.width) continue;
     ctx.strokeStyle = css(d.cause === 'rollback' ? '--bad-dot' : '--muted');
     ctx.beginPath();
     ctx.moveTo(x, bbox.top);
@@ -42,25 +49,67 @@ function drawDeploys(u, deploys) {
   ctx.restore();
 }
 
-export const deployText = (d) =>
-  d.cause === 'rollback' ? `back to revision ${d.revision}` : `revision ${d.revision} (${d.cause})`;
+/** @param {API.MetricsDeploy} d */
+export function deployText(d) {
+  const what = d.cause === 'rollback' ? `back to revision ${d.revision}` : `revision ${d.revision} (${d.cause})`;
+  return d.app ? `${shortName(d.app)}, ${what}` : what;
+}
 
-// tooltip describes the point at the cursor, and the deploys near it.
-function tooltip(u, series, format, deploys) {
+// cursorOf returns the index of the point at the cursor, and the deploy near it. It returns null without a cursor.
+function cursorOf(u, deploys) {
   const { idx, left } = u.cursor;
-  if (idx == null || !u.data[0].length) return '';
-  const value = (k) => (u.data[k + 1][idx] == null ? 'not measured' : format(u.data[k + 1][idx]));
-  return [
-    moment(u.data[0][idx] * 1000),
-    ...series.map((s, k) => `${s.name}: ${value(k)}`),
-    ...deploys
-      .filter((d) => Math.abs(u.valToPos(d.time, 'x') - left) < 6)
-      .map((d) => `${moment(d.at)}: ${deployText(d)}`),
-  ].join('\n');
+  if (idx == null || left < 0) return null;
+  return { index: idx, deploy: deploys.findLast((d) => Math.abs(u.valToPos(d.time, 'x') - left) < 6) };
+}
+
+// Legend names the series. At the cursor, it also has the time and their values.
+function Legend({ history, series, format, cursor }) {
+  const time = history.times[cursor?.index];
+  const point = history.points[cursor?.index];
+  return html`<p class="readout small">
+    ${series.map(
+      (s) =>
+        html`<span style=${{ '--c': `var(${s.colour ?? '--accent'})` }} class="key">
+          ${s.name} ${time && html`<b>${point ? format(point[s.index]) : 'not measured'}</b>`}
+        </span>`,
+    )}
+    <span class="when">
+      ${time && moment(time * 1000)}${cursor?.deploy && `, deployed ${deployText(cursor.deploy)}`}
+    </span>
+  </p>`;
+}
+
+// selectByTouch lets a finger do what uPlot only lets a mouse do: a tap moves the cursor, and a swipe selects.
+function selectByTouch(u) {
+  let start;
+  const leftOf = (e) => Math.min(Math.max(0, e.clientX - u.over.getBoundingClientRect().left), u.over.clientWidth);
+  const select = (e, isDone) => {
+    const left = leftOf(e);
+    u.setCursor({ left, top: 0 });
+    u.setSelect(
+      { left: Math.min(start, left), width: Math.abs(left - start), top: 0, height: u.over.clientHeight },
+      isDone,
+    );
+  };
+  const on = (type, handle) => u.over.addEventListener(type, (e) => e.pointerType === 'touch' && handle(e));
+  on('pointerdown', (e) => (start = leftOf(e)));
+  on('pointermove', (e) => select(e, false));
+  on('pointerup', (e) => select(e, true));
+  on('pointercancel', () => u.setSelect({ width: 0 }, false)); // the page scrolls instead
+}
+
+// zoomToSelection passes the selected times to zoom, in seconds.
+function zoomToSelection(u, zoom) {
+  const { left, width } = u.select;
+  const times = [left, left + width].map((x) => u.posToVal(x, 'x'));
+  u.setSelect({ width: 0 }, false);
+  if (width >= LEAST_DRAG && times.every(Number.isFinite)) zoom(...times);
 }
 
 // Chart shows values of a history from useHistory. Each series has the index of its value in the points.
+// The charts of a page share their cursor.
 export function Chart({ title, now, history, series, format, max }) {
+  const [cursor, setCursor] = useState(null);
   const ref = useRef(),
     plot = useRef(),
     shown = useRef(),
@@ -88,10 +137,15 @@ export function Chart({ title, now, history, series, format, max }) {
     plot.current = new uPlot(
       {
         width: el.clientWidth || 260,
-        height: 120,
+        height: el.clientHeight,
         legend: { show: false },
-        padding: [6, 14, 0, 0],
-        cursor: { y: false, drag: { x: false }, points: { size: 6 } },
+        padding: [8, 18, 0, 0],
+        cursor: {
+          y: false,
+          drag: { setScale: false },
+          points: { size: 7 },
+          sync: { key: 'page', filters: { pub: (type) => type === 'mousemove' || type === 'mouseleave' } },
+        },
         scales: {
           x: { range: () => [shown.current.history.from, shown.current.history.until] },
           y: { range: (_, lo, hi) => [0, Math.max(hi * 1.15, shown.current.max ?? 0, 0.001)] },
@@ -100,27 +154,14 @@ export function Chart({ title, now, history, series, format, max }) {
           {
             ...axis,
             size: 22,
-            space: 60,
-            incrs: [
-              60,
-              120,
-              300,
-              600,
-              900,
-              1800,
-              3600,
-              7200,
-              10800,
-              21600,
-              43200,
-              ...[1, 2, 3, 5, 7, 10, 15].map((n) => n * DAY),
-            ],
+            space: 70,
+            incrs: TIME_STEPS,
             values: (u, ts, axis, space, step) => ts.map((t) => tick(t, step)),
           },
           {
             ...axis,
             size: 62,
-            space: 28,
+            space: 36,
             ...(format === bytes && { incrs: BYTE_STEPS }),
             values: (u, vs) => vs.map((v) => format(v)),
           },
@@ -137,13 +178,15 @@ export function Chart({ title, now, history, series, format, max }) {
         ],
         hooks: {
           draw: [(u) => drawDeploys(u, shown.current.history.deploys)],
-          setCursor: [(u) => (el.title = tooltip(u, series, format, shown.current.history.deploys))],
+          ready: [selectByTouch],
+          setCursor: [(u) => setCursor(cursorOf(u, shown.current.history.deploys))],
+          setSelect: [(u) => zoomToSelection(u, shown.current.history.zoom)],
         },
       },
       data(),
       el,
     );
-    const size = new ResizeObserver(() => plot.current?.setSize({ width: el.clientWidth, height: 120 }));
+    const size = new ResizeObserver(() => plot.current?.setSize({ width: el.clientWidth, height: el.clientHeight }));
     size.observe(el);
     return () => {
       size.disconnect();
@@ -153,13 +196,20 @@ export function Chart({ title, now, history, series, format, max }) {
   }, [theme]);
   useEffect(() => {
     plot.current?.setData(data());
-  }, [history, max]);
+  }, [history.points, history.from, history.until, max]);
   return html`<section class="card chart">
     <header>
       <h3>${title}</h3>
-      <b>${now}</b>
+      <span><span class="muted small">now</span> <b>${now}</b></span>
     </header>
-    <div class="plot" ref=${ref} role="img" aria-label=${`${title} over the last ${history.words}, now ${now}`}></div>
+    <div
+      class="plot"
+      ref=${ref}
+      role="img"
+      aria-label=${`${title} ${history.words}, now ${now}`}
+      onDblClick=${history.zoomOut}
+    ></div>
+    <${Legend} ...${{ history, series, format, cursor }} />
   </section>`;
 }
 

@@ -1,13 +1,15 @@
 // The log of an app, a task or a project. The brain searches it, the page's address holds the
 // search, and only the visible lines are rendered.
-import { html, useEffect, useRef, useState } from './lib.js';
+import { html, useEffect, useMemo, useRef, useState } from './lib.js';
 import { follow, lines as read } from './api.js';
 import { shortName } from './store.js';
 import { clock, colour, moment } from './format.js';
+import { ROW, SOURCES, sourceWord, textOf, topsOf } from './log-lines.js';
+import { mayChange } from './session.js';
+import { TimeField, useView } from './view.js';
 
 const PAGE = 1000,
   KEPT = 20000,
-  HEIGHT = 20,
   TYPING = 150;
 const RANGES = [
   ['', 'Any time'],
@@ -17,35 +19,14 @@ const RANGES = [
   ['604800', 'Last week'],
   ['custom', 'From … to …'],
 ];
-const SOURCES = [['', 'All sources'], ...['APP', 'RTR', 'CELL', 'HEALTH', 'LOG'].map((s) => [s, s])];
 const STREAMS = [
   ['', 'All streams'],
   ['out', 'stdout'],
   ['err', 'stderr'],
 ];
 
-// useView returns the query of the page's address, and a function that changes parts of it.
-/** @returns {[URLSearchParams, (parts: object) => void]} */
-function useView() {
-  const [, set] = useState(),
-    refresh = () => set(location.search);
-  useEffect(() => {
-    addEventListener('popstate', refresh);
-    return () => removeEventListener('popstate', refresh);
-  }, []);
-  return [
-    new URLSearchParams(location.search),
-    (parts) => {
-      const url = new URL(location.href);
-      for (const [key, values] of Object.entries(parts)) {
-        url.searchParams.delete(key);
-        for (const v of [values].flat()) if (v !== '') url.searchParams.append(key, v);
-      }
-      history.replaceState(history.state, '', url);
-      refresh();
-    },
-  ];
-}
+const CONDITION = /^[\w.-]+(!=|<=|>=|=|<|>)\S+$/; // such as status>=500
+const NARROW = matchMedia('(max-width: 700px)'); // as in the style sheet
 
 const limitOf = (view) => Math.min(+view.get('lines') > 0 ? +view.get('lines') : PAGE, KEPT);
 
@@ -79,7 +60,10 @@ function useLines(path, view, project) {
     const ctl = new AbortController(),
       q = queryOf(view),
       now = { lines: [], since: q.get('since') };
-    if (project) q.set('project', project);
+    if (project) {
+      q.set('project', project);
+      q.set('builds', String(view.has('builds')));
+    }
     let frame = 0,
       timer;
     const take = (lines) => {
@@ -137,33 +121,32 @@ function fieldsOf(text) {
   }
 }
 
+/** @param {{ line: API.LogLine, filter: (condition: string) => void, close: () => void }} props */
 function Details({ line, filter, close }) {
-  const fields = fieldsOf(line.text);
+  const fields = line.request ? Object.entries(line.request).filter(([, v]) => v !== -1) : fieldsOf(line.text);
   return html`<aside class="logline card" aria-label="Selected line">
     <div class="logbar">
-      <span class="muted small">${moment(line.at)}, ${line.source}/${line.index}</span>
+      <span class="muted small">${moment(line.at)}, ${sourceWord(line.source)}, instance ${line.index}</span>
       <button class="quiet" onClick=${close}>Close</button>
     </div>
-    ${
-      fields.length
-        ? fields.map(([k, v]) =>
-            Array.isArray(v)
-              ? html`<p><span class="muted">${k}</span> ${JSON.stringify(v)}</p>`
-              : html`<button
-                  class="pair"
-                  title="Show only lines with this value"
-                  aria-label=${`Show only ${k}=${v}`}
-                  onClick=${() => filter(`${k}=${v}`)}
-                >
-                  <span class="muted">${k}</span> ${String(v)}
-                </button>`,
-          )
-        : html`<p>${line.text}</p>`
-    }
+    ${fields.map(([k, v]) =>
+      Array.isArray(v)
+        ? html`<p><span class="muted">${k}</span> ${JSON.stringify(v)}</p>`
+        : html`<button
+            class="pair"
+            title="Show only lines with this value"
+            aria-label=${`Show only ${k}=${v}`}
+            onClick=${() => filter(`${k}=${v}`)}
+          >
+            <span class="muted">${k}</span> ${String(v)}
+          </button>`,
+    )}
+    ${(line.request || !fields.length) && html`<p>${line.text}</p>`}
   </aside>`;
 }
 
 function Filters({ view, change, indexes, apps }) {
+  const [isOpen, setOpen] = useState(false); // a narrow screen folds all but the search
   const select = (label, key, options, also) =>
     html`<select
       aria-label=${label}
@@ -172,39 +155,76 @@ function Filters({ view, change, indexes, apps }) {
     >
       ${options.map(([v, text]) => html`<option value=${v}>${text}</option>`)}
     </select>`;
-  const time = (label, key) =>
-    html`<label class="muted small">
-      ${label}<input
-        type="datetime-local"
-        step="1"
-        aria-label=${label}
-        defaultValue=${view.has(key) ? moment(view.get(key)).replace(' ', 'T') : ''}
-        onChange=${(e) => change({ [key]: new Date(e.target.value).toJSON() ?? '' })}
-      />
-    </label>`;
+  const time = (label, name) => html`<${TimeField} ...${{ label, name, view, change }} />`;
   const where = view.getAll('where');
+  const addCondition = ({ key, target }) => {
+    if (key === 'Enter' && CONDITION.test(target.value))
+      change({ q: '', where: [...new Set([...where, target.value])] });
+  };
+  const sources = Object.entries(SOURCES).map(([source, [, name]]) => [source, name]);
+  const inUse = ['range', 'app', 'source', 'stream', 'index'].filter((key) => view.has(key)).length;
   return html`<input
       class="search"
       type="search"
       aria-label="Filter lines"
-      placeholder="Search text or /regexp/…"
+      placeholder="Text, /regexp/ or status>=500"
       value=${view.get('q') ?? ''}
       onInput=${(e) => change({ q: e.target.value })}
+      onKeyDown=${addCondition}
     />
-    ${select('Time range', 'range', RANGES, { since: '', until: '', position: '' })}${
-      view.get('range') === 'custom' && [time('From', 'since'), time('To', 'until')]
-    }
-    ${apps && select('Service', 'app', [['', 'All services'], ...apps.map((a) => [a, shortName(a)])])}
-    ${select('Source', 'source', SOURCES)}${select('Stream', 'stream', STREAMS)}${select('Instance', 'index', [
-      ['', 'All instances'],
-      ...indexes.map((i) => [i, 'Instance ' + i]),
-    ])}
+    <button class="unfold" aria-expanded=${isOpen} onClick=${() => setOpen(!isOpen)}>
+      ${inUse ? `Filters (${inUse})` : 'Filters'}
+    </button>
+    <div class="filters ${isOpen ? 'open' : ''}">
+      ${select('Time range', 'range', RANGES, { since: '', until: '', position: '' })}
+      ${view.get('range') === 'custom' && [time('From', 'since'), time('To', 'until')]}
+      ${apps && select('Service', 'app', [['', 'All services'], ...apps.map((a) => [a, shortName(a)])])}
+      ${select('Source', 'source', [['', 'All sources'], ...sources])} ${select('Stream', 'stream', STREAMS)}
+      ${select('Instance', 'index', [['', 'All instances'], ...indexes.map((i) => [i, 'Instance ' + i])])}
+    </div>
     ${where.map(
       (w) =>
-        html`<button aria-label=${'Remove ' + w} onClick=${() => change({ where: where.filter((x) => x !== w) })}>
+        html`<button
+          class="condition"
+          aria-label=${'Remove ' + w}
+          onClick=${() => change({ where: where.filter((x) => x !== w) })}
+        >
           ${w} ×
         </button>`,
-    )}`;
+    )}
+    ${CONDITION.test(view.get('q') ?? '') && html`<span class="muted small">Press Enter to search by this field.</span>`}`;
+}
+
+// Kinds switches between the logs of a project's apps and those of its builds.
+function Kinds({ view, change }) {
+  const button = (label, builds) =>
+    html`<button
+      class="quiet"
+      aria-pressed=${view.has('builds') === !!builds}
+      onClick=${() => change({ builds, app: '', source: '', where: '', index: '', line: '' })}
+    >
+      ${label}
+    </button>`;
+  return html`<div class="ranges" role="group" aria-label="Kind of log">
+    ${button('Services', '')}${button('Builds', 'true')}
+  </div>`;
+}
+
+// useColumns returns how many characters fit in a row of the list on a narrow screen, and 0 on a wide one.
+function useColumns(box) {
+  const [columns, set] = useState(0);
+  useEffect(() => {
+    const list = box.current;
+    const pen = document.createElement('canvas').getContext('2d');
+    const { fontSize, fontFamily } = getComputedStyle(list);
+    pen.font = `${fontSize} ${fontFamily}`;
+    const padding = 28; // pixels
+    const fit = () => Math.max(1, Math.floor((list.clientWidth - padding) / pen.measureText('0').width));
+    const size = new ResizeObserver(() => set(NARROW.matches ? fit() : 0));
+    size.observe(list);
+    return () => size.disconnect();
+  }, []);
+  return columns;
 }
 
 function download(name, lines, merged) {
@@ -219,7 +239,15 @@ function download(name, lines, merged) {
   setTimeout(() => URL.revokeObjectURL(a.href), 1000);
 }
 
-// Log shows the lines at path. Given apps, it merges the logs of the project called name, with a filter for each app.
+// toneOf returns the class that colours a line.
+/** @param {API.LogLine} line */
+function toneOf({ request, stream }) {
+  if (!request) return stream;
+  return request.status >= 500 ? 'err' : 'out';
+}
+
+// Log shows the lines at path. Given apps, it merges the logs of the project called name, with a filter for each app,
+// and keeps its builds apart.
 export function Log({ path, name, apps }) {
   const [view, change] = useView(),
     [found, state] = useLines(path, view, apps && name),
@@ -228,6 +256,8 @@ export function Log({ path, name, apps }) {
     [, show] = useState(0),
     [copied, setCopied] = useState(),
     hold = useRef({ bottom: true, indexes: new Set() }).current;
+  const columns = useColumns(box);
+  const tops = useMemo(() => topsOf(lines, columns), [lines, columns]);
   const paused = view.has('position'),
     chosen = lines.findIndex((l) => l.id === +view.get('line'));
   for (const l of lines) hold.indexes.add(l.index);
@@ -235,7 +265,7 @@ export function Log({ path, name, apps }) {
   useEffect(() => {
     if (chosen >= 0) {
       hold.bottom = false;
-      box.current.scrollTop = chosen * HEIGHT - box.current.clientHeight / 2;
+      box.current.scrollTop = tops[chosen] - box.current.clientHeight / 2;
     }
   }, [found]);
   useEffect(() => {
@@ -270,11 +300,21 @@ export function Log({ path, name, apps }) {
   const full = lines.length >= limitOf(view),
     widest = Math.max(0, ...(apps ?? []).map((a) => shortName(a).length)),
     today = new Date().toDateString();
-  const b = box.current,
-    from = b ? Math.max(0, Math.floor(b.scrollTop / HEIGHT) - 20) : 0,
-    to = b ? Math.ceil((b.scrollTop + b.clientHeight) / HEIGHT) + 20 : 60;
-  return html`<div class="logbar">
-      <${Filters} view=${view} change=${change} apps=${apps} indexes=${[...hold.indexes].sort((x, y) => x - y)} />
+  const { scrollTop = 0, clientHeight = 0 } = box.current ?? {};
+  const margin = 20 * ROW;
+  const lineAt = (y) =>
+    Math.max(
+      0,
+      tops.findLastIndex((top) => top <= y),
+    );
+  const from = lineAt(scrollTop - margin);
+  const to = lineAt(scrollTop + clientHeight + margin) + 1;
+  const indexes = [...hold.indexes].sort((x, y) => x - y);
+  return html`${apps && mayChange() && html`<${Kinds} view=${view} change=${change} />`}
+    <div class="logbar">
+      <${Filters} view=${view} change=${change} apps=${!view.has('builds') && apps} indexes=${indexes} />
+    </div>
+    <div class="logbar">
       <button aria-pressed=${paused} onClick=${paused ? () => change({ position: '', line: '' }) : pause}>
         ${paused ? 'Resume' : 'Pause'}
       </button>
@@ -303,13 +343,13 @@ export function Log({ path, name, apps }) {
         aria-label=${'Log of ' + name}
         aria-live="off"
       >
-        <div style=${{ height: lines.length * HEIGHT + 'px' }}></div>
+        <div style=${{ height: tops.at(-1) + 'px' }}></div>
         ${lines.slice(from, to).map(
           (l, i) =>
             html`<div
-              class="line ${l.stream} ${from + i === chosen ? 'chosen' : ''}"
+              class="line ${toneOf(l)} ${from + i === chosen ? 'chosen' : ''}"
               key=${l.guid + l.id}
-              style=${{ top: (from + i) * HEIGHT + 'px' }}
+              style=${{ top: tops[from + i] + 'px', height: tops[from + i + 1] - tops[from + i] + 'px' }}
               onClick=${() => String(getSelection()) || change({ line: l.id ?? '' })}
             >
               <button class="t">
@@ -320,9 +360,9 @@ export function Log({ path, name, apps }) {
                     >${shortName(l.app)}</span
                   >`
                 }
-                <span class="s">${l.source}/${l.index}</span>
+                <span class="s">${sourceWord(l.source)}${indexes.length > 1 && ` #${l.index}`}</span>
               </button>
-              ${l.text}
+              <span class="text">${textOf(l)}</span>
             </div>`,
         )}
       </div>

@@ -57,7 +57,7 @@ const pages = [
   [/^\/quotas$/, Quotas],
   // The page puts the name into commands, so a link must not be able to add anything to them.
   [
-    /^\/projects\/(?<name>[a-z0-9-]+)(?:\/(?<tab>deploys|logs|variables|domains|data|forks|settings)(?:\/(?<id>[^/]+))?)?$/,
+    /^\/projects\/(?<name>[a-z0-9-]+)(?:\/(?<tab>deploys|logs|metrics|variables|domains|data|forks|settings)(?:\/(?<id>[^/]+))?)?$/,
     Project,
   ],
   [/^\/deploy$/, Deploy],

@@ -14,6 +14,7 @@ import { Databases } from './databases.js';
 import { Deploys, OneDeploy } from './deploys.js';
 import { Domains } from './domains.js';
 import { AboutFork, Forks } from './forks.js';
+import { ProjectMetrics } from './metrics.js';
 import { ProjectSettings } from './project-settings.js';
 import { Secrets } from './secrets.js';
 import { ProjectVariables } from './variables.js';
@@ -23,6 +24,7 @@ const tabs = [
   ['', 'Overview'],
   ['deploys', 'Releases'],
   ['logs', 'Logs'],
+  ['metrics', 'Metrics'],
   ['variables', 'Variables'],
   ['domains', 'Domains'],
   ['data', 'Data'],
@@ -65,6 +67,7 @@ export function Project({ name, tab = '', id }) {
     ${tab === 'settings' && html`<${ProjectSettings} project=${name} apps=${apps} />`}
     ${tab === 'domains' && html`<${Domains} project=${name} apps=${apps} />`}
     ${tab === 'logs' && html`<${Log} path="/logs" name=${name} apps=${apps.map((a) => a.spec.name)} />`}
+    ${tab === 'metrics' && html`<${ProjectMetrics} project=${name} apps=${apps.map((a) => a.spec.name)} />`}
     ${tab === 'deploys' && (id ? html`<${OneDeploy} key=${id} id=${id} />` : html`<${Deploys} project=${name} />`)}`;
 }
 
