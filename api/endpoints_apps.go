@@ -250,13 +250,21 @@ var (
 		Params:  []Param{watchParam},
 		Summary: "List schedules",
 		Returns: "The schedules, sorted by name.",
-	}).filtered(byName(func(v app.Schedule) string { return v.Name }))
+	}).perProject(byName(func(v app.Schedule) string { return v.Name }))
 	GetSchedule = declare[None, app.Schedule]("tasks.getSchedule", "GET /schedules/:name", Operation{
 		Role:    Viewers,
 		Scope:   ByName,
 		Params:  []Param{watchParam},
 		Summary: "Get a schedule",
 		Returns: "The schedule.",
+	})
+	RunSchedule = declare[None, app.Task]("tasks.runSchedule", "POST /schedules/:name/run", Operation{
+		Role:   Editors,
+		Scope:  ByName,
+		Status: http.StatusCreated,
+		Summary: "Start a task of a schedule now. It has the rights of the schedule's owner. The error is `conflict` if the " +
+			"schedule's concurrency policy forbids another task.",
+		Returns: "The new task. The time of the schedule's next run stays.",
 	})
 	RemoveSchedule = declare[None, None]("tasks.removeSchedule", "DELETE /schedules/:name", Operation{
 		Role:    Editors,

@@ -22,6 +22,13 @@ var (
 		Summary: "Set and remove variables of a project. The project need not have apps yet.",
 		Returns: "The releases, which go on in the background. The change is stored when one succeeds, or at once if there are none.",
 	})
+	ParseEnvFile = declare[app.EnvFile, app.EnvFileValues]("secrets.parseEnvFile", "POST /env-file", Operation{
+		Role:    Editors,
+		Scope:   ByBody,
+		Audit:   Unaudited,
+		Summary: "Read the text of a `.env` file as `ltc env import` does. This changes nothing.",
+		Returns: "Its variables, without the new ones that would replace the URL of one of the project's databases.",
+	}).naming(func(f app.EnvFile) Subjects { return Subjects{WorksIn: f.Project} })
 	PurgeVariables = declare[None, None]("secrets.purgeVariables", "DELETE /variables/:project", Operation{
 		Role:    Admins,
 		Scope:   WholeCluster,

@@ -1730,6 +1730,10 @@ paths:
       security:
         - token: []
       parameters:
+        - name: project
+          in: query
+          description: Only what belongs to this project, without its forks.
+          schema: {type: string}
         - name: watch
           in: query
           description: Keep the response open, and send the value again after every change.
@@ -1795,6 +1799,36 @@ paths:
       responses:
         "204":
           description: The schedule was removed. Its tasks are kept.
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /schedules/{name}/run:
+    post:
+      tags: [tasks]
+      operationId: runSchedule
+      summary: Start a task of a schedule now
+      description: |-
+        It has the rights of the schedule's owner. The error is `conflict` if the schedule's concurrency policy forbids another task.
+
+        For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+      parameters:
+        - name: name
+          in: path
+          required: true
+          description: '`NAME.PROJECT`, or `NAME` in the project `default`.'
+          schema: {type: string}
+      responses:
+        "201":
+          description: The new task. The time of the schedule's next run stays.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Task'}
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "404": {$ref: '#/components/responses/NotFound'}
@@ -3568,6 +3602,36 @@ paths:
         "409": {$ref: '#/components/responses/Conflict'}
         "422": {$ref: '#/components/responses/UnprocessableEntity'}
         default: {$ref: '#/components/responses/Error'}
+  /env-file:
+    post:
+      tags: [secrets]
+      operationId: parseEnvFile
+      summary: Read the text of a `.env` file as `ltc env import` does
+      description: |-
+        This changes nothing.
+
+        For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/EnvFile'}
+      responses:
+        "200":
+          description: Its variables, without the new ones that would replace the URL of one of the project's databases.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/EnvFileValues'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
   /secrets:
     get:
       tags: [secrets]
@@ -4243,6 +4307,10 @@ paths:
           in: query
           description: Refuse the deploy unless the project is the preview of this branch.
           schema: {type: string}
+        - name: commit
+          in: query
+          description: The full hash of the commit that is checked out in the directory. It is only shown to people.
+          schema: {type: string}
         - name: compose
           in: query
           description: The files are a Compose project, which gets a project of its own unless `name` has one.
@@ -4251,6 +4319,10 @@ paths:
           in: query
           description: 'APP=IMAGE: give an app of a preview this image instead of the one in the files.'
           schema: {type: array, items: {type: string}}
+        - name: modified
+          in: query
+          description: The directory has uncommitted changes.
+          schema: {type: boolean}
         - name: name
           in: query
           description: NAME or PROJECT/NAME, as at the end of the URL of a Git remote.
@@ -4267,6 +4339,10 @@ paths:
           in: query
           description: Undo the settings that were made by hand.
           schema: {type: boolean}
+        - name: subject
+          in: query
+          description: The first line of that commit's message.
+          schema: {type: string}
       requestBody:
         required: true
         content:
@@ -8004,6 +8080,12 @@ components:
         no_copy:
           description: leave the existing backups behind.
           type: boolean
+        s3_access_key_id:
+          description: '`s3_access_key_id` and `s3_secret_key` take the place of `s3_credentials`. The brain stores them encrypted, and never returns them.'
+          type: string
+        s3_secret_key:
+          description: the secret of `s3_access_key_id`.
+          type: string
         start_over:
           description: '`start_over` keeps the location, and lets new repositories take the place of those that are missing. It excludes the other fields.'
           type: boolean
@@ -9011,6 +9093,19 @@ components:
         redirects_to:
           description: the host of the app's primary URL; empty if this one serves the app.
           type: string
+    Checkout:
+      description: A Checkout is the commit that was checked out in the directory of a release. The user's machine reports it, so unlike `Release.commit`, it's only for people to read, and decides nothing. The zero value means that it's unknown.
+      type: object
+      properties:
+        commit:
+          description: the full hash.
+          type: string
+        subject:
+          description: the first line of the commit's message.
+          type: string
+        modified:
+          description: files that Git tracks had uncommitted changes.
+          type: boolean
     ClosedPort:
       description: A ClosedPort is a port of an app on which an instance accepts no connections from outside.
       type: object
@@ -9770,6 +9865,10 @@ components:
           description: commands that `error` names.
           type: array
           items: {$ref: '#/components/schemas/Remedy'}
+        data_warnings:
+          description: those of `warnings` that say which data is replaced; never hide them.
+          type: array
+          items: {type: string}
     DeployRequest:
       description: A DeployRequest deploys files that are part of the request, and never removes apps.
       type: object
@@ -10088,6 +10187,33 @@ components:
         - `unknown`: a cell hasn't reported: sleeping instances stay asleep, and the rest stay awake.
       type: string
       enum: [idle, busy, unknown, ""]
+    EnvFile:
+      description: An EnvFile is the text of a file such as .env, which a user has pasted.
+      type: object
+      properties:
+        text:
+          description: at most 64 KiB.
+          type: string
+        project:
+          description: that the variables are meant for; empty if it isn't known yet.
+          type: string
+    EnvFileValues:
+      description: EnvFileValues are the variables in an EnvFile.
+      type: object
+      required: [values]
+      properties:
+        values:
+          description: by name.
+          type: [object, "null"]
+          additionalProperties: {type: string}
+        left_out:
+          description: 'by name of a new variable: the database whose URL it would replace.'
+          type: object
+          additionalProperties: {type: string}
+        undefined:
+          description: '`undefined` has the sorted names that the text refers to, or lists, without giving them a value.'
+          type: array
+          items: {type: string}
     ErrorBody:
       description: ErrorBody is the JSON form of an error, as a response body or as the last line of a stream.
       type: object
@@ -13866,6 +13992,9 @@ components:
         subject:
           description: the first line of the commit's message.
           type: string
+        checkout:
+          description: of a release from a user's directory, which has no `commit`.
+          $ref: '#/components/schemas/Checkout'
         state: {$ref: '#/components/schemas/ReleaseState'}
         error:
           description: why the deploy didn't succeed, with advice; may have several lines.
@@ -13940,6 +14069,9 @@ components:
           type: string
         note:
           description: what would undo an edit.
+          type: string
+        command:
+          description: 'with `read_only`: deploys the next version, in the directory that has the source.'
           type: string
     ReleaseOutput:
       description: A ReleaseOutput is a part of the output of a Release.
@@ -14025,6 +14157,9 @@ components:
         source:
           description: nil if the release can't be made again.
           $ref: '#/components/schemas/ReleaseSource'
+        checkout:
+          description: of the directory that has the files.
+          $ref: '#/components/schemas/Checkout'
         data:
           description: for each app that will get new containers, or run again.
           type: array
@@ -14147,6 +14282,9 @@ components:
           description: When it was created.
           type: string
           format: date-time
+        commit:
+          description: the full hash of the release's commit or checkout, if it has one.
+          type: string
     ReleaseTrigger:
       description: |-
         A ReleaseTrigger says how a Release was started.
@@ -15169,7 +15307,7 @@ components:
       type: object
       properties:
         at:
-          description: scheduled time.
+          description: scheduled time, or when a user started the run.
           type: string
           format: date-time
         task:
@@ -15179,7 +15317,7 @@ components:
           description: scheduled times before `at` that were missed while the brain was down.
           type: integer
         note:
-          description: why no task was created, or how the previous task was handled.
+          description: why no task was created, who started it, or how the previous task was handled.
           type: string
         state:
           description: the task's state; empty if the task was deleted before finishing.

@@ -23,6 +23,8 @@ type ReleaseSummary struct {
 	State     app.ReleaseState `json:"state"`
 	User      string           `json:"user"` // who started the deploy
 	CreatedAt time.Time        `json:"created_at"`
+
+	Commit string `json:"commit,omitempty"` // the full hash of the release's commit or checkout, if it has one
 }
 
 // Protection describes the least protected of a project's volumes and mounted directories.

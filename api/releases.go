@@ -5,6 +5,8 @@ type ReleaseFiles struct {
 	Files    map[string]string `json:"files,omitempty" secret:"value"` // contents by relative path, such as compose.yaml
 	ReadOnly string            `json:"read_only,omitempty"`            // why they can't be edited on the brain, with advice
 	Note     string            `json:"note,omitempty"`                 // what would undo an edit
+
+	Command string `json:"command,omitempty"` // with ReadOnly: deploys the next version, in the directory that has the source
 }
 
 // A ReleaseEdit deploys a changed version of ReleaseFiles.

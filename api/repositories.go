@@ -1,5 +1,7 @@
 package api
 
+import "lattice/app"
+
 // The headers with which Git servers prove knowledge of a webhook's secret.
 const (
 	GitHubSignatureHeader = "X-Hub-Signature-256" // sha256= and the HMAC of the body, in hex
@@ -15,6 +17,8 @@ type DeployUpload struct {
 	Name    string // NAME or PROJECT/NAME
 	Compose bool   // the files are a Compose project
 	Reset   bool   // undo the settings that were made by hand
+
+	Checkout app.Checkout // of the directory
 
 	Rehearse *bool // try the deploy on a fork first; nil: as the project's settings say
 

@@ -102,6 +102,14 @@ func (l *taskList) Schedules() []app.Schedule {
 	return slices.Clone(l.schedules)
 }
 
+func (l *taskList) RunSchedule(ctx context.Context, name string) (app.Task, error) {
+	s, err := l.Schedule(name)
+	if err != nil {
+		return app.Task{}, err
+	}
+	return l.CreateTask(ctx, s.Task)
+}
+
 func (l *taskList) RemoveSchedule(_ context.Context, name string) error {
 	if _, err := l.Schedule(name); err != nil {
 		return err

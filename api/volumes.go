@@ -46,6 +46,10 @@ type BackupLocationRequest struct {
 	SFTPKnownHosts string `json:"sftp_known_hosts,omitempty"` // a file with the server's host key
 	NoCopy         bool   `json:"no_copy,omitempty"`          // leave the existing backups behind
 
+	// S3AccessKeyID and S3SecretKey take the place of S3Credentials. The brain stores them encrypted, and never returns them.
+	S3AccessKeyID string `json:"s3_access_key_id,omitempty" secret:"value"`
+	S3SecretKey   string `json:"s3_secret_key,omitempty" secret:"value"` // the secret of S3AccessKeyID
+
 	// StartOver keeps the location, and lets new repositories take the place of those that are missing. It excludes the other fields.
 	StartOver bool `json:"start_over,omitempty"`
 }
@@ -69,6 +73,24 @@ func (r BackupLocationRequest) Validate() error {
 		if file != "" && !path.IsAbs(file) {
 			return app.Invalid("the brain reads credentials and keys from files on its own machine: give their absolute paths")
 		}
+	}
+	return r.validateS3Key()
+}
+
+func (r BackupLocationRequest) validateS3Key() error {
+	const maxKeyBytes = 1024
+	key := r.S3AccessKeyID + r.S3SecretKey
+	isUnprintable := func(c rune) bool { return c < ' ' || c > '~' }
+	switch {
+	case key == "":
+	case r.S3AccessKeyID == "" || r.S3SecretKey == "":
+		return app.Invalid("give both the access key's ID and its secret")
+	case r.S3Credentials != "":
+		return app.Invalid("give either an access key or a file with credentials")
+	case !strings.HasPrefix(r.Location, "s3://"):
+		return app.Invalid("an access key is only for a location such as s3://BUCKET/PREFIX")
+	case len(key) > maxKeyBytes || strings.ContainsFunc(key, isUnprintable):
+		return app.Invalid("the access key is too long, or has unusual characters: copy it from your provider again")
 	}
 	return nil
 }

@@ -30,6 +30,8 @@ type Release struct {
 	Commit     string `json:"commit,omitempty"`     // the full hash
 	Subject    string `json:"subject,omitempty"`    // the first line of the commit's message
 
+	Checkout Checkout `json:"checkout,omitzero"` // of a release from a user's directory, which has no Commit
+
 	State     ReleaseState `json:"state"`
 	Error     string       `json:"error,omitempty"`     // why the deploy didn't succeed, with advice; may have several lines
 	Temporary bool         `json:"temporary,omitempty"` // the failure may not be the fault of the files, so another attempt makes sense
@@ -121,6 +123,8 @@ type DeployPlan struct {
 	Error     string           `json:"error,omitempty"`     // why the deploy would fail, with advice
 	Refused   bool             `json:"refused,omitempty"`   // Error is a conflict with the project's current state, such as existing data
 	Remedies  []Remedy         `json:"remedies,omitempty"`  // commands that Error names
+
+	DataWarnings []string `json:"data_warnings,omitempty"` // those of Warnings that say which data is replaced; never hide them
 }
 
 // A DeployVariable is a variable that a Compose file uses.

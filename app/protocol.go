@@ -7,9 +7,10 @@ type PeerProtocol int
 
 // Add a protocol when a feature needs the support of other machines, and refuse the feature while any of them are Lagging.
 const (
-	UnnumberedProtocol PeerProtocol = 1 // of a peer that is too old to announce a number
-	Protocol6          PeerProtocol = 6 // version 0.3.0
-	ArchiveProtocol    PeerProtocol = 7 // cells know background sessions, ArchiveDir and VolumePart
+	UnnumberedProtocol PeerProtocol = 1               // of a peer that is too old to announce a number
+	Protocol6          PeerProtocol = 6               // version 0.3.0
+	ArchiveProtocol    PeerProtocol = 7               // cells know background sessions, ArchiveDir and VolumePart
+	S3KeyProtocol                   = ArchiveProtocol // brains use a stored access key for backups; it came with the same version
 
 	OldestProtocol  = Protocol6 // older peers are refused
 	CurrentProtocol = ArchiveProtocol

@@ -29,6 +29,8 @@ type ReleaseRequest struct {
 	Removed []string       `json:"removed,omitempty"` // the apps that will be removed
 	Source  *ReleaseSource `json:"source,omitempty"`  // nil if the release can't be made again
 
+	Checkout Checkout `json:"checkout,omitzero"` // of the directory that has the files
+
 	Data []DataUse `json:"data,omitempty"` // for each app that will get new containers, or run again
 
 	Migrations []string `json:"migrations,omitempty"` // the services whose completion other services wait for

@@ -49,10 +49,10 @@ type Schedule struct {
 
 // A ScheduleRun is the outcome of a scheduled run.
 type ScheduleRun struct {
-	At     time.Time `json:"at"`               // scheduled time
+	At     time.Time `json:"at"`               // scheduled time, or when a user started the run
 	Task   string    `json:"task,omitempty"`   // the name of the created task, if any
 	Missed int       `json:"missed,omitempty"` // scheduled times before At that were missed while the brain was down
-	Note   string    `json:"note,omitempty"`   // why no task was created, or how the previous task was handled
+	Note   string    `json:"note,omitempty"`   // why no task was created, who started it, or how the previous task was handled
 	State  State     `json:"state,omitempty"`  // the task's state; empty if the task was deleted before finishing
 	Failed bool      `json:"failed,omitempty"`
 	Reason string    `json:"reason,omitempty"` // why the task failed

@@ -109,6 +109,21 @@ type VariablesChange struct {
 	Force bool `json:"force,omitempty"` // also add a variable that replaces the URL of a bound database
 }
 
+// An EnvFile is the text of a file such as .env, which a user has pasted.
+type EnvFile struct {
+	Text    string `json:"text" secret:"value"` // at most 64 KiB
+	Project string `json:"project,omitempty"`   // that the variables are meant for; empty if it isn't known yet
+}
+
+// EnvFileValues are the variables in an EnvFile.
+type EnvFileValues struct {
+	Values  map[string]string `json:"values" secret:"value"` // by name
+	LeftOut map[string]string `json:"left_out,omitempty"`    // by name of a new variable: the database whose URL it would replace
+
+	// Undefined has the sorted names that the text refers to, or lists, without giving them a value.
+	Undefined []string `json:"undefined,omitempty" secret:"value"`
+}
+
 // Names returns the sorted names of the variables that c changes.
 func (c VariablesChange) Names() []string {
 	return slices.Sorted(slices.Values(slices.AppendSeq(slices.Clone(c.Unset), maps.Keys(c.Set))))

@@ -3,6 +3,7 @@ package scheduler
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -70,6 +71,38 @@ func (s *Scheduler) RemoveSchedule(_ context.Context, name string) error {
 	return s.commit(app.StoreChange{DeleteSchedules: []string{name}})
 }
 
+// RunSchedule starts a task of a schedule now, and returns it. The task is like those that the schedule starts by itself: it has the
+// rights of the schedule's owner, and follows its concurrency policy. The time of the next run stays. The error is app.ErrNotFound if
+// there is no such schedule, and app.ErrConflict if the policy forbids another task. After an error, nothing has changed.
+func (s *Scheduler) RunSchedule(ctx context.Context, name string) (app.Task, error) {
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
+	if _, err := s.Schedule(name); err != nil {
+		return app.Task{}, err
+	}
+
+	actor := app.ActorFromContext(ctx)
+	s.mu.Lock()
+	tx := s.newTaskTx(time.Now())
+	sch := s.tasks.schedules[name]
+	t, err := tx.startRun(&sch, app.ScheduleRun{At: tx.now, Note: "started by " + cmp.Or(actor, "hand")}, actor)
+	s.mu.Unlock()
+
+	if overlap, ok := errors.AsType[overlapError](err); ok {
+		return app.Task{}, app.WithRemedies(app.Conflict("%v, and the schedule runs one task at a time", overlap),
+			app.NewRemedy("cancels it", "task", "cancel", overlap.task))
+	}
+	if err != nil {
+		return app.Task{}, err
+	}
+	if err := tx.commit(); err != nil {
+		return app.Task{}, err
+	}
+
+	s.planRequested.Notify()
+	return t, nil
+}
+
 // Schedule returns a schedule. The error is app.ErrNotFound if there is no such schedule.
 func (s *Scheduler) Schedule(name string) (app.Schedule, error) {
 	s.mu.Lock()
@@ -131,46 +164,57 @@ func (tx *taskTx) runSchedule(sch app.Schedule) {
 		r.Note = fmt.Sprintf("%s late, because the brain was down", late.Round(time.Second))
 	}
 
+	if _, err := tx.startRun(&sch, r, ""); err != nil {
+		tx.skipRun(sch, r, err.Error())
+	}
+}
+
+// startRun creates the next task of a schedule, and records it as r. actor is empty unless a user has asked for the run. The error says
+// why the schedule's concurrency policy, the task's app or a limit forbids the task; tx may have cancelled earlier tasks by then.
+func (tx *taskTx) startRun(sch *app.Schedule, r app.ScheduleRun, actor string) (app.Task, error) {
 	running := slices.DeleteFunc(tx.tasksOf(sch.Name), func(t app.Task) bool { return t.State == app.Completed })
 	task := sch.Task
 	task.Schedule = sch.Name
-	task, err = tx.s.runAsApp(task)
+	task, err := tx.s.runAsApp(task)
 	off := disabledFeature(tx.s.features, sch.Task.App)
 	switch {
 	case err != nil:
-		tx.skipRun(sch, r, err.Error())
-		return
+		return app.Task{}, err
 	case off != "":
-		tx.skipRun(sch, r, "the feature "+off+" is disabled")
-		return
+		return app.Task{}, app.Conflict("the feature %s is disabled", off)
 	case sch.Concurrency == app.ForbidConcurrent && len(running) > 0:
-		tx.skipRun(sch, r, running[0].Name+" has not ended")
-		return
+		return app.Task{}, overlapError{running[0].Name}
 	case sch.Concurrency == app.ReplaceConcurrent:
 		for _, t := range running {
 			t = cancelTask(t, "replaced by the next task of schedule "+sch.Name, tx.now)
 			tx.putTask(t)
 			tx.events = append(tx.events, taskEvent(app.EventTaskCancelled, t, t.Reason))
 		}
-		sch.History = tx.history(sch)
+		sch.History = tx.history(*sch)
 	case len(running) >= maxActiveTasks:
-		tx.skipRun(sch, r, fmt.Sprintf("%d of its tasks have not ended", len(running)))
-		return
+		return app.Task{}, app.Conflict("%d of its tasks have not ended", len(running))
 	}
 
 	runs := sch.Runs
-	t := tx.newScheduledTask(&sch, task)
+	t := tx.newScheduledTask(sch, task)
 	if err := tx.admit(t); err != nil {
 		sch.Runs = runs
-		tx.skipRun(sch, r, err.Error())
-		return
+		return app.Task{}, err
 	}
 
 	r.Task = t.Name
-	tx.recordRun(sch, r)
+	tx.recordRun(*sch, r)
 	tx.putTask(t)
-	tx.events = append(tx.events, taskEvent(app.EventScheduleFired, t, "created by schedule "+sch.Name+missedText(r.Missed)))
+	fired := taskEvent(app.EventScheduleFired, t, "created by schedule "+sch.Name+missedText(r.Missed))
+	fired.Actor = actor
+	tx.events = append(tx.events, fired)
+	return t, nil
 }
+
+// An overlapError means that a schedule forbids concurrent tasks, and has one already.
+type overlapError struct{ task string }
+
+func (e overlapError) Error() string { return e.task + " has not ended" }
 
 // history returns the history of a schedule as it will be after the commit.
 func (tx *taskTx) history(sch app.Schedule) []app.ScheduleRun {

@@ -65,6 +65,7 @@ var recordRules = map[string]recordRule{
 	"acme":                   ofCluster,
 	"alert-leader":           ofCluster,
 	"allowed-images":         ofCluster,
+	"backup-s3-keys":         ofCluster,
 	"brains":                 ofCluster,
 	"catalogs":               ofCluster,
 	"cells":                  ofCluster,

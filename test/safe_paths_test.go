@@ -48,7 +48,7 @@ func trustedPaths() map[string]string {
 		"implements the safe way": `internal/safefs`,
 
 		"runs with the rights of the user who names the files": `
-			apply/template/directory.go apply/export/export.go:ToDirectory
+			apply/template/directory.go apply/export/export.go:ToDirectory apply/source/checkout.go:CheckoutOf
 			cli/... test/bench/... test/e2e/... test/lab test/run test/gittest test/acmetest test/clustertest examples/...
 			test/host/image
 			cells/containerd/bundle cells/logship/logshiptest internal/diskspace/disktest

@@ -117,8 +117,9 @@ func (c *Client) BeginRelease(ctx context.Context, r app.ReleaseRequest) (app.Re
 		return d, err
 	}
 
-	r.Migrations = nil // a brain of version 0.3.0 knows neither field
+	r.Migrations = nil // a brain of version 0.3.0 knows none of these fields
 	r.Converting = nil
+	r.Checkout = app.Checkout{}
 	return call(ctx, c, api.BeginRelease, r)
 }
 

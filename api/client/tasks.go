@@ -54,6 +54,11 @@ func (c *Client) Schedule(ctx context.Context, name string) (app.Schedule, error
 	return call(ctx, c, api.GetSchedule.At(name), nil)
 }
 
+// RunSchedule starts a task of a schedule now, and returns it. The error is ErrConflict if the schedule's concurrency policy forbids that.
+func (c *Client) RunSchedule(ctx context.Context, name string) (app.Task, error) {
+	return call(ctx, c, api.RunSchedule.At(name), nil)
+}
+
 // RemoveSchedule deletes a schedule. Tasks that were already created are kept.
 func (c *Client) RemoveSchedule(ctx context.Context, name string) error {
 	return send(ctx, c, api.RemoveSchedule.At(name), nil)

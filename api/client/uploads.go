@@ -19,6 +19,9 @@ func (c *Client) UploadDeploy(ctx context.Context, r api.DeployUpload, write fun
 	if r.Rehearse != nil {
 		e = e.With("rehearse", strconv.FormatBool(*r.Rehearse))
 	}
+	if r.Checkout.Commit != "" {
+		e = e.With("commit", r.Checkout.Commit).With("subject", r.Checkout.Subject).With("modified", r.Checkout.Modified)
+	}
 	if r.Branch != "" {
 		var images []string
 		for name, image := range r.Images {

@@ -22,6 +22,7 @@ func TestDeclarationsAreComplete(t *testing.T) {
 	unaudited = append(unaudited, api.ExecuteRelease.Operation) // each of its changes is a request of its own
 
 	unaudited = append(unaudited, api.DraftNewApp.Operation, api.DraftAppUpdate.Operation, api.ReserveRelease.Operation) // they change nothing
+	unaudited = append(unaudited, api.ParseEnvFile.Operation)
 	var ownChecks []string
 	for _, op := range api.Operations() {
 		hasHandler := func(dryRun bool) bool {

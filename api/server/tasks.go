@@ -33,6 +33,9 @@ type Tasks interface {
 	Schedule(name string) (app.Schedule, error)
 	Schedules() []app.Schedule // sorted by name
 	RemoveSchedule(ctx context.Context, name string) error
+
+	// RunSchedule starts a task now. It returns ErrConflict if the schedule's concurrency policy forbids that.
+	RunSchedule(ctx context.Context, name string) (app.Task, error)
 }
 
 func (s *server) createTask(c *gin.Context, t app.Task) (app.Task, error) {
@@ -93,6 +96,10 @@ func (s *server) listSchedules(*gin.Context) ([]app.Schedule, error) {
 
 func (s *server) showSchedule(c *gin.Context) (app.Schedule, error) {
 	return withoutSecrets(s.cfg.Tasks.Schedule(c.Param("name")))
+}
+
+func (s *server) runSchedule(c *gin.Context) (app.Task, error) {
+	return withoutSecrets(s.cfg.Tasks.RunSchedule(c.Request.Context(), c.Param("name")))
 }
 
 func (s *server) removeSchedule(c *gin.Context) error {

@@ -27,6 +27,11 @@ func (s *server) uploadDeploy(c *gin.Context) (app.Release, error) {
 		r.Rehearse = new(boolQuery(c, "rehearse"))
 	}
 
+	r.Checkout = app.Checkout{Commit: c.Query("commit"), Subject: c.Query("subject"), Modified: boolQuery(c, "modified")}
+	if err := r.Checkout.Validate(); err != nil {
+		return app.Release{}, err
+	}
+
 	r.Branch = c.Query("branch")
 	r.NoFiles = boolQuery(c, "no_files")
 	r.Images = map[string]string{}

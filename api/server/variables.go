@@ -20,6 +20,9 @@ type Variables interface {
 	// is stored at once.
 	ChangeVariables(who app.Principal, project string, change app.VariablesChange) ([]app.Release, error)
 
+	// ParseEnvFile returns the variables in the text of a .env file, or an ErrInvalid that contains none of it.
+	ParseEnvFile(text string) (app.EnvFileValues, error)
+
 	// Purge deletes the variables and the releases of a project. The error is ErrConflict if it has apps, or is being deployed,
 	// and ErrNotFound if there is nothing to delete.
 	Purge(project string) error
@@ -76,6 +79,19 @@ func (s *server) checkBindingsStay(project string, set map[string]string) error 
 	name := slices.Min(slices.Collect(maps.Keys(hidden)))
 	return app.Conflict("nothing was changed, because %s would replace the URL that bound apps get from %s: leave it out, "+
 		"or run 'ltc env set --project %s --force %[1]s=VALUE'", name, hidden[name], project)
+}
+
+func (s *server) parseEnvFile(_ *gin.Context, f app.EnvFile) (app.EnvFileValues, error) {
+	parsed, err := s.cfg.Deploys.ParseEnvFile(f.Text)
+	if err != nil || f.Project == "" {
+		return parsed, err
+	}
+
+	parsed.LeftOut = app.NewlyHiddenBy(parsed.Values, f.Project, s.listedServices(f.Project), s.cfg.Deploys.ListVariables())
+	for name := range parsed.LeftOut {
+		delete(parsed.Values, name)
+	}
+	return parsed, nil
 }
 
 func (s *server) purgeVariables(c *gin.Context) error {

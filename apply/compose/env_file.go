@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -37,6 +38,50 @@ func ParseEnvFile(name string, content []byte, lookup func(string) (string, bool
 		return nil, err
 	}
 	return vars, nil
+}
+
+// Limits of ParsePastedEnvFile. References can double a value in each line, and take quadratic time if they are nested.
+const (
+	maxPastedBytes      = 64 << 10
+	maxPastedReferences = 200
+)
+
+// ParsePastedEnvFile is ParseEnvFile for a text that the brain can't trust. References only find the text's earlier lines.
+// The error is an ErrInvalid.
+func ParsePastedEnvFile(text string) (app.EnvFileValues, error) {
+	tooLarge := app.Invalid("the text is too large, or has too many references, to be pasted: use 'ltc env import FILE'")
+	if len(text) > maxPastedBytes || strings.Count(text, "${") > maxPastedReferences {
+		return app.EnvFileValues{}, tooLarge
+	}
+	silenceLoader() // its warnings name undefined variables, which may be parts of a password
+
+	undefined := map[string]bool{}
+	noteUndefined := func(name string) (string, bool) {
+		undefined[name] = true
+		return "", false
+	}
+	f := envFile{path: "the pasted text", lookup: noteUndefined}
+
+	substitutedBytes := 0
+	bounded := func(lookup lookupFunc) lookupFunc {
+		return func(name string) (string, bool) {
+			value, isSet := lookup(name)
+			substitutedBytes += len(value)
+			if substitutedBytes > maxPastedBytes {
+				return "", true
+			}
+			return value, isSet
+		}
+	}
+
+	values := map[string]string{}
+	if err := f.parse([]byte(text), values, bounded); err != nil {
+		return app.EnvFileValues{}, err
+	}
+	if substitutedBytes > maxPastedBytes {
+		return app.EnvFileValues{}, tooLarge
+	}
+	return app.EnvFileValues{Values: values, Undefined: slices.Sorted(maps.Keys(undefined))}, nil
 }
 
 // An envFile is a file of variables. A reference is resolved with first, then with the earlier lines, and then with lookup.

@@ -93,8 +93,10 @@ func (e *Executor) beginRelease(ctx context.Context, d *plan.Deployment, trigger
 	d.ReleaseKey = cmp.Or(d.ReleaseKey, rand.Text())
 	r.key = d.ReleaseKey
 	requests := releaseRequests(d, trigger)
+	checkout := d.Files.Checkout(ctx)
 	var rehearsed []app.Release
 	for _, project := range slices.Sorted(maps.Keys(requests)) {
+		requests[project].Checkout = checkout
 		request := *requests[project]
 		needsRehearsal := needsRehearsal(e.Env, d, project)
 		if needsRehearsal {

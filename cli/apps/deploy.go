@@ -83,6 +83,7 @@ func (d *deployCmd) run(ctx context.Context, dir string) error {
 		return err
 	}
 
+	upload.Checkout = source.CheckoutOf(ctx, tree.Dir)
 	release, err := d.upload(ctx, tree, upload)
 	if err != nil {
 		return err

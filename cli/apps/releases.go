@@ -1,6 +1,7 @@
 package apps
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -110,7 +111,7 @@ func releasesTable(all []app.Release) *cmdutil.Table {
 
 // describeRelease says in a few words what a release has deployed.
 func describeRelease(d app.Release) string {
-	text := strings.TrimSpace(app.ShortCommit(d.Commit) + " " + d.Subject)
+	text := cmp.Or(d.Checkout.String(), strings.TrimSpace(app.ShortCommit(d.Commit)+" "+d.Subject))
 	switch {
 	case d.RollbackTo != 0:
 		text = strings.TrimSuffix(fmt.Sprintf("back to %d: %s", d.RollbackTo, text), ": ")

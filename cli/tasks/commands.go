@@ -21,7 +21,7 @@ func Commands(st *cmdutil.Streams) []*cobra.Command {
 		Short:   "Run tasks on a schedule, as cron does",
 		Example: st.Program + ` schedule add digest @daily --as web -- flask send-digest` + "\n" + st.Program + " schedules",
 	}
-	schedule.AddCommand(newScheduleAdd(st), newScheduleList(st), newScheduleShow(st), newScheduleRemove(st))
+	schedule.AddCommand(newScheduleAdd(st), newScheduleList(st), newScheduleShow(st), newScheduleRun(st), newScheduleRemove(st))
 
 	cancel, remove := newCancelTask(st, "cancel-task"), newDeleteTask(st, "delete-task")
 	cancel.Aliases, remove.Aliases = []string{"ct"}, []string{"dt"}

@@ -97,6 +97,36 @@ shared volumes that the app has at that time. Runs are skipped while the app is 
 	return cmd
 }
 
+func newScheduleRun(st *cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "run SCHEDULE",
+		Short: "Run a schedule's task now",
+		Long: `Run a schedule's task now: print its output and exit with its exit code, or with 125 if it failed
+without one. If you leave with Ctrl-C, it keeps running.
+
+The task has the same rights as in a regular run, and the next run stays when it was. If the previous
+task is still running, the schedule's --concurrency decides what happens.`,
+		Example: st.Program + " schedule run backup\n" + st.Program + " schedule run digest --detach",
+		Args:    cmdutil.RangeArgs(1, 1, "SCHEDULE"),
+	}
+
+	detach := cmd.Flags().Bool("detach", false, "print the task's name and exit without waiting")
+	out := cmdutil.FormatFlag(cmd)
+	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, b *client.Client, args []string) error {
+		t, err := b.RunSchedule(ctx, args[0])
+		if err != nil {
+			return scheduleError(st, "run the schedule "+args[0], err)
+		}
+		if *detach {
+			return printSubmitted(st, t, *out)
+		}
+
+		follower := taskFollower{st: st, brain: b, name: t.Name, out: *out}
+		return follower.run(ctx)
+	})
+	return cmd
+}
+
 func newScheduleRemove(st *cmdutil.Streams) *cobra.Command {
 	return &cobra.Command{
 		Use:     "remove SCHEDULE…",

@@ -90,9 +90,10 @@ func (r *Runner) PlanRollBack(
 	}
 	if req.RestoreData {
 		first := p.snapshots[0]
-		planned.Warnings = append(planned.Warnings, p.part.String(), fmt.Sprintf(
+		planned.DataWarnings = append(planned.DataWarnings, p.part.String(), fmt.Sprintf(
 			"The data goes back to before release %d, which began %s ago. "+
 				"That undoes all later writes. The replaced data is kept.", first.Number, human.Age(time.Since(first.CreatedAt))))
+		planned.Warnings = append(planned.Warnings, planned.DataWarnings...)
 	}
 	return planned, nil
 }

@@ -2,6 +2,7 @@ package deploys
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"path"
 	"slices"
@@ -22,10 +23,35 @@ func (r *Runner) Files(who app.Principal, d app.Release) (api.ReleaseFiles, erro
 	if err != nil {
 		return api.ReleaseFiles{}, err
 	}
-	if reason := whyWithheld(who, r.project(d.Project), c.source); reason != "" {
-		return api.ReleaseFiles{ReadOnly: reason}, nil
+
+	p := r.project(d.Project)
+	files := filesOf(c.source)
+	if reason := whyWithheld(who, p, c.source); reason != "" {
+		files = api.ReleaseFiles{ReadOnly: reason}
 	}
-	return filesOf(c.source), nil
+	if files.ReadOnly != "" {
+		files.Command = deployCommand(d, c.source, p.Fork != nil)
+	}
+	return files, nil
+}
+
+// deployCommand returns the command that deploys a new version of d in the way in which its source came. source may be nil.
+// A fork has its parent's source, so a push would go to the parent.
+func deployCommand(d app.Release, source *app.ReleaseSource, isFork bool) string {
+	author := app.SourceAuthor{Trigger: d.Trigger, Commit: d.Commit}
+	if source != nil && source.Author.Trigger != "" {
+		author = source.Author
+	}
+
+	switch {
+	case author.Trigger == app.TriggerUp:
+		return fmt.Sprintf("ltc compose -p %s up --detach --build", d.Project)
+	case author.Trigger == app.TriggerApply:
+		return fmt.Sprintf("ltc apply --project %s -f FILE", d.Project)
+	case author.Trigger == app.TriggerPush && author.Commit != "" && !isFork:
+		return "git push lattice HEAD"
+	}
+	return fmt.Sprintf("ltc deploy --project %s --name %s", d.Project, d.Name)
 }
 
 // whyWithheld returns why an editor of p may not read a source, or "". Such files can have the secrets of other projects.

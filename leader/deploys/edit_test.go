@@ -103,3 +103,27 @@ func TestFilesAreWithheld(t *testing.T) {
 		}
 	}
 }
+
+func TestDeployCommand(t *testing.T) {
+	const upload = "ltc deploy --project shop --name web"
+	for _, tt := range []struct {
+		name    string
+		trigger app.ReleaseTrigger
+		commit  string
+		isFork  bool
+		want    string
+	}{
+		{"an upload", app.TriggerPush, "", false, upload},
+		{"a push", app.TriggerPush, "abc123", false, "git push lattice HEAD"},
+		{"a fork of a push", app.TriggerPush, "abc123", true, upload},
+		{"a repository", app.TriggerGit, "abc123", false, upload},
+		{"compose up", app.TriggerUp, "", false, "ltc compose -p shop up --detach --build"},
+		{"apply", app.TriggerApply, "", false, "ltc apply --project shop -f FILE"},
+	} {
+		rollback := app.Release{Project: "shop", Name: "web", Trigger: app.TriggerRollback}
+		source := &app.ReleaseSource{Author: app.SourceAuthor{Trigger: tt.trigger, Commit: tt.commit}}
+		if got := deployCommand(rollback, source, tt.isFork); got != tt.want {
+			t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)
+		}
+	}
+}

@@ -90,6 +90,7 @@ func (r *Runner) RollBack(ctx context.Context, req app.ProjectRollback, check fu
 	rec.Repository = p.target.Repository
 	rec.Commit = p.target.Commit
 	rec.Subject = p.target.Subject
+	rec.Checkout = p.target.Checkout
 	rec.State = app.ReleaseRunning
 	rec.AwaitsData = req.RestoreData
 	rec.RollbackTo = p.target.Number

@@ -34,6 +34,7 @@ import (
 	"lattice/apply"
 	"lattice/apply/source"
 	"lattice/internal/diskspace"
+	"lattice/internal/printable"
 	"lattice/internal/ratelimit"
 	"lattice/internal/safefs"
 	"lattice/internal/table"
@@ -62,6 +63,7 @@ type Request struct {
 	Trigger app.ReleaseTrigger
 
 	Repository, Commit, Subject string // see app.Release
+	Checkout                    app.Checkout
 
 	// For a preview:
 	Branch  string // the deploy is refused unless Project is the preview of this branch
@@ -262,10 +264,17 @@ func newDeploy(req Request) app.Release {
 		Repository: req.Repository,
 		Commit:     req.Commit,
 		Subject:    excerpt(subject, maxSubjectBytes),
+		Checkout:   printableCheckout(req.Checkout),
 		UserID:     req.UserID,
 		State:      app.ReleaseQueued,
 		CreatedAt:  time.Now().UTC(),
 	}
+}
+
+// printableCheckout returns what a client has reported, with a subject that is short and safe to print.
+func printableCheckout(c app.Checkout) app.Checkout {
+	c.Subject = excerpt(printable.Line(c.Subject), maxSubjectBytes)
+	return c
 }
 
 // describe returns a new deploy for req, or why it is refused.

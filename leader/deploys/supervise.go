@@ -64,6 +64,7 @@ func (r *Runner) Begin(ctx context.Context, req app.ReleaseRequest) (app.Release
 		State:   app.ReleaseRunning,
 	}}
 	describe(&rec)
+	rec.Checkout = printableCheckout(req.Checkout)
 	if len(rec.Apps) == 0 && r.current(rec.Project, rec.Name).SourceDigest == rec.SourceDigest {
 		return app.Release{}, nil
 	}
@@ -89,6 +90,10 @@ func (r *Runner) Begin(ctx context.Context, req app.ReleaseRequest) (app.Release
 }
 
 func validateRelease(req app.ReleaseRequest) error {
+	if err := req.Checkout.Validate(); err != nil {
+		return err
+	}
+
 	names := slices.Concat(req.Apps, req.Changed, req.Removed)
 	subsets := slices.Concat(req.Migrations, req.Converting)
 	needs := 0

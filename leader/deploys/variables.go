@@ -340,3 +340,8 @@ func (r *Runner) restoreVariables(d app.Release) {
 		r.cfg.Log.Warn("can't restore the variables of a failed release", "release", d.ID, "err", err)
 	}
 }
+
+// ParseEnvFile implements server.Variables.
+func (r *Runner) ParseEnvFile(text string) (app.EnvFileValues, error) {
+	return compose.ParsePastedEnvFile(text)
+}

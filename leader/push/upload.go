@@ -22,6 +22,7 @@ func (s *Server) Upload(ctx context.Context, user string, r api.DeployUpload, fi
 	request.Reset = r.Reset
 	request.Rehearse = r.Rehearse
 	request.Subject = "uploaded by ltc deploy"
+	request.Checkout = r.Checkout
 	request.Branch = r.Branch
 	request.Images = r.Images
 	request.NoFiles = r.NoFiles

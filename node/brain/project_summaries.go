@@ -1,6 +1,7 @@
 package brain
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -82,6 +83,7 @@ func newestReleases(deploys []app.Release) map[string]*api.ReleaseSummary {
 	for _, d := range deploys {
 		if newest[d.Project] == nil {
 			newest[d.Project] = &api.ReleaseSummary{ID: d.ID, Number: d.Number, State: d.State, User: d.User, CreatedAt: d.CreatedAt}
+			newest[d.Project].Commit = cmp.Or(d.Commit, d.Checkout.Commit)
 		}
 	}
 	return newest

@@ -6,6 +6,7 @@ import (
 	"io"
 	"maps"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"lattice/api"
@@ -63,7 +64,15 @@ func (l *leader) resolveBackupLocation(r api.BackupLocationRequest) (volumebacku
 	if err != nil {
 		return volumebackup.Config{}, nil, app.Invalid("%v", err)
 	}
-	return backup.Location(cfg), func() error { return l.setOptions(options) }, nil
+
+	to := backup.Location(cfg)
+	to.S3Key = volumebackup.S3Key{ID: r.S3AccessKeyID, Secret: r.S3SecretKey}
+	brains, _ := l.quorum.Brains() // without them, the store can't be written either
+	if old := app.Lagging(app.S3KeyProtocol, brains, nil); len(old) > 0 && r.S3SecretKey != "" {
+		return volumebackup.Config{}, nil, app.Conflict("%s couldn't use a stored access key: upgrade all brains first, "+
+			"or put the key in a file on each of them", strings.Join(old, ", "))
+	}
+	return to, func() error { return l.setOptions(options) }, nil
 }
 
 // checkVolumeBackups warns if backups of volumes stay on the disk of whichever brain leads when they are made.

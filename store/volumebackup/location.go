@@ -100,7 +100,7 @@ func (s *Store) Relocate(ctx context.Context, m Relocation) error {
 				return err
 			}
 		}
-		if err := m.Save(); err != nil {
+		if err := s.saveLocation(m); err != nil {
 			return err
 		}
 

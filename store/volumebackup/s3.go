@@ -39,6 +39,9 @@ func openS3(cfg Config, location string) (files, error) {
 	if cfg.S3Credentials != "" {
 		login = credentials.NewFileAWSCredentials(cfg.S3Credentials, "")
 	}
+	if cfg.S3Key != (S3Key{}) {
+		login = credentials.NewStaticV4(cfg.S3Key.ID, cfg.S3Key.Secret, "")
+	}
 
 	transport, err := minio.DefaultTransport(endpoint.Scheme == "https")
 	if err != nil {

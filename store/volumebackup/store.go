@@ -42,6 +42,8 @@ type Config struct {
 	// ~/.aws/credentials; empty: AWS's environment variables, that file, or the role of the machine.
 	S3Endpoint, S3Credentials string
 
+	S3Key S3Key // takes the place of S3Credentials; zero: the key that Relocate has stored for this location, if any
+
 	SFTPKey, SFTPKnownHosts string // files; empty: ~/.ssh/id_ed25519 and ~/.ssh/known_hosts
 
 	Brain string // the name of this brain, which tells its local directories from those of other brains
@@ -63,6 +65,8 @@ type Store struct {
 	// records has a row for each repository, by its directory, and passphraseRow.
 	records *table.Table[record]
 	setup   ratelimit.Slots[string] // by row: held while its key is made; see also changeSlot
+
+	s3Keys *table.Table[S3Key] // by s3KeyRow
 
 	changingPassphrase atomic.Bool
 
@@ -111,6 +115,14 @@ const exclusive = 1 << 20
 // Open returns the backups at a location, without connecting yet. records keeps the passphrase and the keys, and must
 // be encrypted.
 func Open(cfg Config, records table.Store) (*Store, error) {
+	s3Keys, err := table.Open[S3Key](records, s3KeyKind)
+	if err != nil {
+		return nil, err
+	}
+	if cfg.S3Key == (S3Key{}) && cfg.S3Credentials == "" {
+		cfg.S3Key, _ = s3Keys.Get(s3KeyRow(cfg))
+	}
+
 	at, err := openLocation(cfg)
 	if err != nil {
 		return nil, err
@@ -119,6 +131,7 @@ func Open(cfg Config, records table.Store) (*Store, error) {
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	s := &Store{cfg: cfg, inUse: semaphore.NewWeighted(exclusive), repos: map[string]*repository{}}
 	s.openedKeys = map[openedKey]*age.X25519Identity{}
+	s.s3Keys = s3Keys
 	s.at.Store(at)
 	s.setup.PerKey = 1
 	s.records, err = table.Open[record](records, recordKind)

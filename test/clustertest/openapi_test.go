@@ -77,6 +77,7 @@ func (a *apiTour) operations() {
 func (a *apiTour) apps() {
 	a.do(`PATCH /variables/demo {"set": {"A": "1"}}`)
 	a.do(`GET /variables/demo`)
+	a.do(`POST /env-file {"project": "demo", "text": "A=$B"}`)
 	a.do(`GET /variables`)
 	a.do(`PATCH /variables/unused {"set": {"A": "1"}}`)
 	a.do(`DELETE /variables/unused`)
@@ -110,6 +111,8 @@ func (a *apiTour) tasks() {
 	const spec = `"spec": {"image": "cluster/test", "command": ["sleep"]}`
 	a.do(`POST /tasks {"name": "job", ` + spec + `}`)
 	a.do(`POST /schedules {"name": "yearly", "cron": "0 0 29 2 *", "task": {` + spec + `}}`)
+	a.do(`POST /schedules/yearly/run`)
+	a.do(`DELETE /tasks/yearly-1`)
 	a.c.Program(app.HelperProgram, func(p *clustertest.Process) int { <-p.Stopped; return 0 }) // the build runs until it is canceled
 	build := decoded[app.Task](a.t, a.do(`POST /builds {"image": "cluster/built", "builder": "cluster/test"}`))
 	a.do(`POST /tasks/` + build.Name + `/cancel`)

@@ -126,6 +126,7 @@ admin editor shop-editor:
 	DELETE /tasks/:name
 	GET /tasks/:name/exec
 	POST /schedules
+	POST /schedules/:name/run
 	DELETE /schedules/:name
 	PATCH /volume-settings
 	DELETE /volumes/:id
@@ -161,6 +162,7 @@ admin editor shop-editor:
 	POST /apps/:name/import
 	PUT /apps/:name/services/:service
 	DELETE /apps/:name/services/:service
+	POST /env-file
 	GET /variables/:project
 	PATCH /variables/:project
 	PUT /secrets/:name

@@ -131,6 +131,28 @@ func (s *shop) declare() error {
 		ltc compose run --rm report </dev/null`, s.project)
 }
 
+// runJob runs the job ahead of its schedule, which must keep the time of its next run.
+func (s *shop) runJob() error {
+	if s.form != declaredFile {
+		if err := s.declare(); err != nil {
+			return err
+		}
+	}
+
+	before, err := s.api.Schedule(s.ctx, "report."+s.project)
+	must(s.t, err)
+	if err := s.sh("ltc schedule run %s", before.Name); err != nil {
+		return err
+	}
+
+	after, err := s.api.Schedule(s.ctx, before.Name)
+	must(s.t, err)
+	if after.Runs != before.Runs+1 || !after.NextAt.Equal(before.NextAt) {
+		return violated(wrongServices, "a run by hand has changed the schedule from %+v to %+v", before, after)
+	}
+	return nil
+}
+
 // undeclare takes the declarations out of the file, after a command that may remove all else.
 func (s *shop) undeclare(first string) error {
 	if s.form != declaredFile {

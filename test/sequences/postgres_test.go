@@ -88,6 +88,7 @@ var shopSteps = map[string]func(*shop) error{
 
 	"procfile":  (*shop).changeProcfile,
 	"declare":   (*shop).declare,
+	"run-job":   (*shop).runJob,
 	"undeclare": func(s *shop) error { return s.undeclare("true") },
 	"down":      func(s *shop) error { return s.undeclare("ltc compose down --volumes --remove-orphans") },
 	"provider":  (*shop).importFromProvider,
@@ -98,7 +99,7 @@ var shopSteps = map[string]func(*shop) error{
 var fixedShops = map[int]string{
 	1: "rollback stop bad-migration restart fork backup upgrade password rewind restore fork rescue bad-page stop bad-rehearsal " +
 		"disaster import",
-	3: "disaster rewind downgrade rescue domains declare rollback procfile provider bad-migration undeclare down",
+	3: "disaster rewind downgrade rescue domains declare run-job rollback procfile provider bad-migration undeclare down",
 }
 
 func TestPostgresSequences(t *testing.T) {
