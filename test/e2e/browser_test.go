@@ -228,9 +228,18 @@ func (b *browser) fill(selector, text string) {
 
 const dialogButton = "document.querySelectorAll('dialog[open] button.primary')"
 
-// confirm clicks the button of the dialog that is open.
+// seeFolded unfolds the details of the open dialog, and waits until the page has the words.
+func (b *browser) seeFolded(words string) {
+	b.t.Helper()
+	b.until("the details are unfolded", "document.querySelector('dialog[open] .fine-print').open = true")
+	b.see(words)
+}
+
+// confirm clicks the button of the dialog that is open, which must begin with one sentence about its effect.
 func (b *browser) confirm() {
 	b.t.Helper()
+	b.until("the dialog says its effect in one sentence", `((text) => text.endsWith('.') && !/\. [A-Z]|undefined/.test(text))(
+		document.querySelector('dialog[open] #ask-effect').innerText)`)
 	b.clickOn("the dialog's button", dialogButton)
 	b.until("the dialog closes", "!document.querySelector('dialog[open]')")
 }

@@ -119,10 +119,15 @@ func (b *browser) manageDatabase(brain *host) {
 
 	b.open("/projects/shop")
 	b.click("Add a database")
+	b.click("Cancel")
+	b.open("/deploy")
+	b.click("Database")
+	b.review("new-project-database")
 	b.pickByName("template", "redis")
 	b.paste("#database-image", "cluster/shop/redis:8")
 	b.confirm()
 	awaitVersion("8")
+	b.see("2 services, 1 database")
 	brain.ltc("service", "shell", "db.shop", "--", "SET", "word", "kept")
 
 	b.click("Bind an app")

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -177,20 +176,36 @@ func (d dataTour) setUpBackups(location string) {
 
 func (d dataTour) moveBackupsToS3(server *host) {
 	address := server.serveS3()
-	credentials := filepath.Join(d.t.TempDir(), "s3-key")
-	text := fmt.Sprintf("[default]\naws_access_key_id=%s\naws_secret_access_key=%s\n", s3test.User, s3test.Secret)
-	if err := os.WriteFile(credentials, []byte(text), 0o600); err != nil {
-		d.t.Fatal(err)
-	}
-
 	d.click("Change location")
 	d.pick("kind", "s3")
 	d.enter("location", "s3://lab/backups")
 	d.enter("s3_endpoint", "http://"+server.addr+":9000")
-	d.enter("s3_credentials", credentials)
+	d.enter("s3_access_key_id", s3test.User)
+	d.mustBeRefused("both the access key's ID and its secret")
+	if s3test.MinIO != "" { // the fake takes any key
+		d.enter("s3_secret_key", "wrong")
+		d.mustBeRefused("signature")
+	}
+	d.enter("s3_secret_key", s3test.Secret)
+	d.review("backups-to-s3")
 	d.confirm()
 	if !strings.Contains(s3test.Content(d.t, address), "backups/projects/shop/snapshots/") {
 		d.t.Error("the project's backups weren't copied to the bucket")
+	}
+
+	shown := eval[string](d.browser, "document.body.outerHTML")
+	for _, path := range []string{"/backup-status", "/settings", "/operations", "/events"} {
+		_, body, err := d.brain.request("GET", "/api/v1"+path, "", d.brain.token())
+		if err != nil {
+			d.t.Fatal(err)
+		}
+		shown += body
+	}
+	if strings.Contains(shown, s3test.Secret) {
+		d.t.Error("the page or the API shows the secret key")
+	}
+	if files, _ := d.brain.command("grep", "-rlF", "--devices=skip", s3test.Secret, d.brain.dir).Output(); len(files) > 0 {
+		d.t.Errorf("these files have the secret key in clear:\n%s", files)
 	}
 }
 
@@ -310,7 +325,7 @@ func (d dataTour) failOver(other *host) {
 	cell.kill()
 	d.see("Not listed while the machine is down")
 	d.click("Fail over data.shop")
-	d.see("Everything that was written after")
+	d.see("everything that was written after")
 	d.confirm()
 	if got := d.brain.volume("data.shop").Cell; got != home {
 		d.t.Errorf("after the failover, the volume is on %s, want %s", got, home)

@@ -63,7 +63,7 @@ func TestDashboardRestore(t *testing.T) {
 
 	r.open("/projects/postgres")
 	r.click("Turn off recovery for db")
-	r.see("The history in its volume is deleted")
+	r.see("history is deleted permanently")
 	r.confirm()
 	r.see("Point-in-time recovery is off.")
 	has(t, u.sh("ltc doctor || true"), "ltc database recovery db.postgres on")

@@ -149,7 +149,7 @@ func (b *browser) restoreData(h *host) {
 	b.open("/volumes")
 	b.click("Restore db/data/0")
 	choose("Snapshots", "manual")
-	b.see("Nothing is lost")
+	b.see("the current data is kept")
 	b.looks("restore-snapshot")
 	b.confirm()
 	mustHave("snapshot")

@@ -7,12 +7,22 @@ import { count } from './format.js';
 /** @param {API.LiveApp} spec */
 const named = (spec) => spec?.volumes?.some((v) => !v.source.includes('://'));
 const inFlight = (n) => Math.max(1, Math.floor(n / 4));
-export const steps = (n, spec) =>
-  named(spec)
-    ? html`Because it has volumes, each old container stops before its new one starts,
-      ${inFlight(n) === 1 ? 'one at a time' : `${inFlight(n)} at a time`}.`
-    : html`New containers start before old ones stop,
-      ${inFlight(n) === 1 ? 'one at a time' : `${inFlight(n)} at a time`}. No request fails.`;
+const stopsFirst = (spec) => spec.compose || named(spec);
+
+// meanwhile is the end of a sentence about giving an app new containers: what that means for its visitors and its data.
+export function meanwhile(spec) {
+  const service = stopsFirst(spec) ? 'may be down for a moment' : 'keeps answering meanwhile';
+  return `${service}; only files outside volumes are lost`;
+}
+
+// steps says how the containers of an app are replaced.
+export function steps(spec) {
+  if (spec.compose) return 'Its containers are replaced.';
+  const pace = inFlight(spec.instances) === 1 ? 'one at a time' : `${inFlight(spec.instances)} at a time`;
+  return named(spec)
+    ? `Because it has volumes, each old container stops before its new one starts, ${pace}.`
+    : `New containers start before old ones stop, ${pace}.`;
+}
 
 /** @param {API.LiveApp} spec */
 export function scale(spec) {
@@ -21,19 +31,19 @@ export function scale(spec) {
     action: 'Scale',
     form: { n: spec.instances },
     command: (f) => `ltc scale ${spec.name} ${f.n}`,
+    effect: (f) => said(spec, f.n),
     body: (f, set) =>
       html`<label class="field">
-          Instances
-          <input
-            type="number"
-            min="0"
-            max="1000"
-            required
-            value=${f.n}
-            onInput=${(e) => set('n', e.target.valueAsNumber)}
-          />
-        </label>
-        <p role="status">${said(spec, f.n)}</p>`,
+        Instances
+        <input
+          type="number"
+          min="0"
+          max="1000"
+          required
+          value=${f.n}
+          onInput=${(e) => set('n', e.target.valueAsNumber)}
+        />
+      </label>`,
     run: async (f) => {
       await call('PUT', `${app(spec.name)}/instances`, { instances: f.n });
       return `${spec.name} is scaling to ${count(f.n, 'instance')}.`;
@@ -45,20 +55,12 @@ export function scale(spec) {
 function said(spec, n) {
   const d = n - spec.instances;
   if (!Number.isInteger(n) || n < 0) return 'Enter the number of instances.';
-  if (spec.held)
-    return (
-      `The feature ${spec.held} is disabled, so nothing starts now. ` +
-      `When it's enabled again, ${count(n, 'instance')} will run.`
-    );
-  if (spec.stopped)
-    return `${spec.name} is stopped, so nothing starts now. When you start it, ${count(n, 'instance')} will run.`;
+  if (spec.held) return `${count(n, 'instance')} will run once the feature ${spec.held} is enabled again.`;
+  if (spec.stopped) return `${spec.name} is stopped, so ${count(n, 'instance')} will only run once you start it.`;
   if (d > 0)
     return `${count(d, 'new instance')} will start${spec.memory_mb ? `, each with ${spec.memory_mb} MiB` : ''}.`;
   if (d < 0)
-    return (
-      `${count(-d, 'instance')} will stop after finishing open requests. ` +
-      (n === 0 ? 'The app will no longer answer.' : '')
-    );
+    return `${count(-d, 'instance')} will stop after finishing open requests${n === 0 ? ', and the app will no longer answer' : ''}; volumes are kept.`;
   return 'Nothing changes.';
 }
 
@@ -68,7 +70,8 @@ export function restart(spec) {
     title: `Restart ${spec.name}`,
     action: 'Restart',
     command: `ltc restart ${spec.name}`,
-    body: html`<p>All ${count(spec.instances, 'instance')} get new containers. ${steps(spec.instances, spec)}</p>`,
+    effect: `${spec.name} gets new containers, and ${meanwhile(spec)}.`,
+    details: steps(spec),
     run: async () => {
       await call('POST', `${app(spec.name)}/restart`, {});
       return `${spec.name} is restarting.`;
@@ -83,10 +86,8 @@ export function replace(i) {
     action: 'Replace',
     danger: true,
     command: `ltc restart ${i.app}/${i.index}`,
-    body: html`<p>
-      A new container replaces instance ${i.index}${i.cell ? ' on ' + i.cell : ''}. The old one stops when the new one
-      is healthy. Anything it keeps in memory, or on disk outside a volume, is lost.
-    </p>`,
+    effect: `A new container replaces instance ${i.index}${i.cell ? ' on ' + i.cell : ''}; only files outside volumes are lost.`,
+    details: 'The old one stops when the new one is healthy.',
     run: async () => {
       await call('POST', `${app(i.app)}/restart`, { index: i.index });
       return `${i.app}/${i.index} is being replaced.`;
@@ -102,6 +103,13 @@ export function update(spec) {
     form: { image: spec.image, strategy: 'rolling' },
     command: (f) =>
       `ltc update ${spec.name} --image ${f.image}${f.strategy === 'rolling' ? '' : ' --strategy ' + f.strategy}`,
+    effect: (f) =>
+      ({
+        rolling: `${spec.name} gets the new image, and ${meanwhile(spec)}.`,
+        recreate: `${spec.name} is down until it runs the new image; only files outside volumes are lost.`,
+        canary:
+          'One instance gets the new image, and the others follow when you promote it; only files outside volumes are lost.',
+      })[f.strategy],
     body: (f, set) =>
       html`<label class="field">
           Image
@@ -123,17 +131,8 @@ export function update(spec) {
             ['recreate', 'Recreate: stop old instances first'],
             ['canary', 'Canary: update one, then wait for you'],
           ]}
-        />
-        <p>
-          ${
-            f.strategy === 'recreate'
-              ? 'All instances stop before the first new one starts. The app is down in between.'
-              : f.strategy === 'canary'
-                ? 'One instance gets the new image. The others follow when you promote it.'
-                : steps(spec.instances, spec)
-          }
-          If the new version doesn't start, the old one comes back automatically.
-        </p>`,
+        />`,
+    details: "If the new version doesn't start, the old one comes back automatically.",
     run: async (f) => {
       const { app: now } = await call('GET', app(spec.name));
       await call('PUT', app(spec.name), { app: { ...now, image: f.image.trim() }, strategy: f.strategy });
@@ -149,10 +148,7 @@ export function stop(spec) {
     action: 'Stop',
     danger: true,
     command: `ltc stop ${spec.name}`,
-    body: html`<p>
-      All ${count(spec.instances, 'instance')} stop, and ${spec.name} no longer answers. Its settings and revisions are
-      kept; <b>Start</b> runs it again.
-    </p>`,
+    effect: `${spec.name} no longer answers until you start it again; its settings and volumes are kept.`,
     run: async () => {
       await call('POST', `${app(spec.name)}/stop`);
       return `${spec.name} is stopping.`;
@@ -173,12 +169,10 @@ export function remove(spec) {
     danger: true,
     form: { name: '', volumes: false },
     command: (f) => `ltc remove ${spec.name}${f.volumes ? ' --volumes' : ''}`,
+    effect: (f) =>
+      `${spec.name} stops, and is deleted permanently with its settings${f.volumes ? ' and all data in its volumes' : ''}${named(spec) && !f.volumes ? '; its volumes are kept' : ''}.`,
     body: (f, set) =>
-      html`<p>
-          All ${count(spec.instances, 'instance')} stop, and the app's settings, environment and revisions are deleted.
-          This can't be undone.${named(spec) && !f.volumes && ' Its volumes are kept for an app with the same name.'}
-        </p>
-        ${
+      html`${
           named(spec) &&
           html`<${Checkbox} f=${f} s=${set} name="volumes" label="Also delete its volumes and everything in them" />`
         }
@@ -193,6 +187,7 @@ export function remove(spec) {
             onInput=${(e) => set('name', e.target.value)}
           />
         </label>`,
+    details: (f) => named(spec) && !f.volumes && 'An app with the same name gets the volumes back.',
     run: async (f) => {
       if (f.name !== spec.name) throw new Error(`Type ${spec.name} to confirm.`);
       await call('DELETE', `${app(spec.name)}${f.volumes ? '?volumes=true' : ''}`);
@@ -208,10 +203,8 @@ export function rollback(spec, revision) {
     title: `Go back to revision ${revision}`,
     action: 'Roll back',
     command: `ltc rollback ${spec.name} ${revision}`,
-    body: html`<p>
-      ${spec.name} goes back to revision ${revision}. ${steps(spec.instances, spec)} The number of instances and the
-      routes don't change.
-    </p>`,
+    effect: `${spec.name} goes back to revision ${revision}, and ${meanwhile(spec)}.`,
+    details: `${steps(spec)} The data in volumes, the number of instances and the routes don't change.`,
     run: async () => {
       await call('POST', `${app(spec.name)}/rollback`, { revision });
       return `${spec.name} is rolling back to revision ${revision}.`;
@@ -225,10 +218,8 @@ export function drain(cell, instances) {
     action: 'Drain',
     danger: true,
     command: `ltc cell drain ${cell}`,
-    body: html`<p>
-      ${count(instances, 'instance')} move to other cells, a few at a time; each old one stops after its replacement is
-      healthy. ${cell} gets no new instances until you undrain it. Instances with a volume on this cell stay here.
-    </p>`,
+    effect: `${count(instances, 'instance moves', 'instances move')} to other cells, except those with a volume on this cell.`,
+    details: `Each old instance stops after its replacement is healthy. ${cell} gets no new instances until you undrain it.`,
     run: async () => {
       await call('PUT', `/cells/${encodeURIComponent(cell)}/drain`, {});
       return `${cell} is draining.`;

@@ -103,6 +103,7 @@ export async function runJob(path, body, resultField, report) {
 }
 
 // askJob is ask for slow work. run also gets a function for progress reports, and done is called however it ends.
+/** @param {import('./ui.js').Dialog} dialog */
 export function askJob({ body, run, done, ...dialog }) {
   let setField;
   const report = (progress) => setField('progress', progress);
@@ -110,7 +111,7 @@ export function askJob({ body, run, done, ...dialog }) {
     ...dialog,
     body: (f, set) => {
       setField = set;
-      return html`${body(f, set)} ${f.progress && html`<${Progress} ...${f.progress} />`}`;
+      return html`${body?.(f, set)} ${f.progress && html`<${Progress} ...${f.progress} />`}`;
     },
     run: async (f) => {
       report({});

@@ -2,7 +2,7 @@
 import { html } from './lib.js';
 import { app, call, get, lines } from './api.js';
 import { projectOf, shortName, sortedApps, store } from './store.js';
-import { Checkbox, Choice, Field, ask, toast } from './ui.js';
+import { Checkbox, Choice, Field, ask, projectInput, toast } from './ui.js';
 import { shell, shortDigests } from './format.js';
 import { isWithin, localTime, rfc3339, windowsOf } from './moments.js';
 import { TimePicker, timeValue } from './timeline.js';
@@ -14,16 +14,19 @@ export const servicePath = (name) => `/services/${encodeURIComponent(name)}`;
 const bindingPath = (client, service) => `${app(client)}${servicePath(shortName(service))}`;
 const inProject = (name, project) => (project === 'default' ? name.trim() : `${name.trim()}.${project}`);
 
-export async function create(project, done) {
+// create adds a database to a project, and then calls done with the project's name. With isNew, the user names the project.
+export async function create(project, done, { isNew = false } = {}) {
   const templates = await get('/service-templates');
   const imageFlag = (f) => f.image.trim() && ' --image ' + shell(f.image.trim());
   ask({
-    title: `Add a database to ${project}`,
+    title: isNew ? 'Start a project with a database' : `Add a database to ${project}`,
     action: 'Create',
-    form: { name: 'db', template: 'postgres', image: '' },
-    command: (f) => `ltc database create ${shell(inProject(f.name, project))} ${f.template}${imageFlag(f)}`,
+    form: { project, name: 'db', template: 'postgres', image: '' },
+    command: (f) => `ltc database create ${shell(inProject(f.name, f.project || 'PROJECT'))} ${f.template}${imageFlag(f)}`,
+    effect: "The new database gets a volume and a generated password, and only its project's apps can reach it.",
     body: (f, set) =>
-      html`<${Field} f=${f} s=${set} name="name" label="Name" required />
+      html`${isNew && html`<${Field} f=${f} s=${set} name="project" label="Project" ...${projectInput} />`}
+        <${Field} f=${f} s=${set} name="name" label="Name" required />
         <${Choice}
           f=${f}
           s=${set}
@@ -39,11 +42,10 @@ export async function create(project, done) {
           label="Version or image"
           hint="Optional"
           placeholder=${templates.find((t) => t.name === f.template).image}
-        />
-        <p>It gets a volume and a generated password, and only this project's apps can reach it.</p>`,
+        />`,
     run: async (f) => {
-      await call('POST', servicePath(inProject(f.name, project)), { template: f.template, image: f.image.trim() });
-      done();
+      await call('POST', servicePath(inProject(f.name, f.project)), { template: f.template, image: f.image.trim() });
+      done(f.project);
       return `${f.name} is starting.`;
     },
   });
@@ -61,12 +63,13 @@ export function bind({ name, used_by }, done) {
     action: 'Bind',
     form: { app: candidates.length === 1 ? candidates[0] : '' },
     command: (f) => `ltc database bind ${shell(inProject(f.app || 'APP', project))} ${shortName(name)}`,
+    effect: "The app gets new containers with the database's URL; the data doesn't change.",
     body: (f, set) =>
       html`<${Field} f=${f} s=${set} id="database-client" name="app" label="App" list="database-clients" required />
-        <datalist id="database-clients">${candidates.map((candidate) => html`<option value=${candidate} />`)}</datalist>
-        <p>
-          The app gets new containers with the database's URL. You can also name an app that you haven't deployed yet.
-        </p>`,
+        <datalist id="database-clients">
+          ${candidates.map((candidate) => html`<option value=${candidate} />`)}
+        </datalist>`,
+    details: "You can also name an app that you haven't deployed yet.",
     run: async (f) => {
       const client = inProject(f.app, project);
       const { deferred, variable } = await call('PUT', bindingPath(client, name), {});
@@ -85,7 +88,7 @@ export function unbind({ name }, client, done) {
     action: 'Unbind',
     danger: true,
     command: `ltc database unbind ${shell(client)} ${shortName(name)}`,
-    body: html`<p>The app gets new containers without the database's URL. The data doesn't change.</p>`,
+    effect: "The app gets new containers without the database's URL; the data doesn't change.",
     run: async () => {
       await call('DELETE', bindingPath(client, name));
       done();
@@ -138,20 +141,18 @@ export function upgrade({ name, server }, report) {
     action: 'Upgrade',
     form: { image: '' },
     command: (f) => `ltc database upgrade ${name} ${shell(f.image.trim() || 'VERSION')}`,
+    effect: "Apps can't connect until the data is copied to a new volume; the old volume is kept.",
     body: (f, set) =>
       html`<${Field}
-          f=${f}
-          s=${set}
-          id="database-image"
-          name="image"
-          label="New version or image"
-          hint=${hint}
-          required
-        />
-        <p>
-          The data is copied to a new volume, and apps can't connect until that's done. The old volume is kept. If the
-          upgrade fails, the old version runs again.
-        </p>`,
+        f=${f}
+        s=${set}
+        id="database-image"
+        name="image"
+        label="New version or image"
+        hint=${hint}
+        required
+      />`,
+    details: 'If the upgrade fails, the old version runs again.',
     run: (f) => changeVersion(name, 'upgrade', { image: f.image.trim() }, report),
   });
 }
@@ -163,10 +164,8 @@ export function rollBack({ name, server }, report) {
     action: 'Roll back',
     danger: true,
     command: `ltc database rollback ${name}`,
-    body: html`<p>
-      It returns to ${shortDigests(image)}, with the data in the volume ${volume}. Anything written since that data was
-      replaced isn't carried over. It stays in the volume ${server.volume}, and a second rollback returns to that.
-    </p>`,
+    effect: `${shortName(name)} returns to ${shortDigests(image)} and its data of that time, without anything that was written since.`,
+    details: `That data is in the volume ${volume}. The current data stays in the volume ${server.volume}, and a second rollback returns to that.`,
     run: () => changeVersion(name, 'rollback', {}, report),
   });
 }
@@ -197,6 +196,10 @@ export function restore({ name, server: { recovery } }, report) {
     command: (f) =>
       `ltc database restore ${name} --at ${f.time.at === undefined ? 'TIME' : rfc3339(f.time.at)}` +
       (f.inPlace ? '' : ' --as ' + shell(targetOf(f) || 'NAME')),
+    effect: (f) =>
+      f.inPlace
+        ? inPlaceEffect
+        : `A second database gets the data of that time; nothing changes in ${short} or its apps.`,
     body: (f, set) =>
       html`<${TimePicker}
           ranges=${recovery.windows}
@@ -205,8 +208,8 @@ export function restore({ name, server: { recovery } }, report) {
           onChange=${(time) => set('time', time)}
         />
         <div class="stack tight" role="radiogroup" aria-label="Where to restore">
-          ${option(f, set, false, 'As a second database', `Nothing changes in ${short}, and no app uses the new one.`)}
-          ${option(f, set, true, 'In place', inPlaceEffect)}
+          ${option(f, set, false, 'As a second database', 'For looking at the old data, or copying rows back.')}
+          ${option(f, set, true, 'In place', 'Undoes everything that was written since.')}
         </div>
         ${!f.inPlace && html`<${Field} f=${f} s=${set} name="as" label="Name of the second database" required />`}`,
     run: (f) => {
@@ -219,14 +222,15 @@ export function restore({ name, server: { recovery } }, report) {
 export function setRecovery({ name }, on, done) {
   const word = on ? 'on' : 'off';
   const effect = on
-    ? 'From now on, it keeps seven days of history in its volume, and can be restored to any second of those.'
-    : "The history in its volume is deleted, and that can't be undone. Its current data doesn't change.";
+    ? 'From now on, the database keeps seven days of history, and can be restored to any second of those.'
+    : "The database's history is deleted permanently; its current data doesn't change.";
   ask({
     title: `Turn ${word} point-in-time recovery for ${shortName(name)}?`,
     action: on ? 'Turn on' : 'Delete the history',
     danger: !on,
     command: `ltc database recovery ${name} ${word}`,
-    body: html`<p>${effect} The database doesn't restart.</p>`,
+    effect,
+    details: "The history is in the database's volume. The database doesn't restart.",
     run: async () => {
       await call('PUT', `${servicePath(name)}/recovery`, { on });
       done();
@@ -240,9 +244,8 @@ export function changePassword({ name }, report) {
     title: `Give ${shortName(name)} a new password?`,
     action: 'Change the password',
     command: `ltc database password ${name}`,
-    body: html`<p>
-      The database restarts, and then the apps that are bound to it. Other copies of its URL stop working.
-    </p>`,
+    effect:
+      "The database and then its bound apps restart, and other copies of its URL stop working; the data doesn't change.",
     run: () => changeVersion(name, 'password', {}, report, () => `${shortName(name)} has a new password.`),
   });
 }
@@ -255,15 +258,12 @@ export function remove({ name }, done) {
     danger: true,
     form: { deleteData: false, confirmation: '' },
     command: (f) => `ltc database remove ${name}${f.deleteData ? ' --delete-data' : ''}`,
+    effect: (f) =>
+      f.deleteData
+        ? `${short} stops, and all its data is deleted permanently.`
+        : `${short} stops, but its data is kept, and a new database with the same name gets it back.`,
     body: (f, set) =>
-      html`<div>
-          ${
-            f.deleteData
-              ? "All its volumes are deleted. This can't be undone."
-              : 'Its data is kept, and a new database with the same name gets it back.'
-          }
-        </div>
-        <${Checkbox} f=${f} s=${set} name="deleteData" label="Also delete its data" />
+      html`<${Checkbox} f=${f} s=${set} name="deleteData" label="Also delete its data" />
         ${f.deleteData && html`<${Field} f=${f} s=${set} name="confirmation" label=${`Type ${short} to confirm`} required />`}`,
     run: async (f) => {
       if (f.deleteData && f.confirmation !== short) throw new Error(`Type ${short} to confirm.`);

@@ -63,6 +63,7 @@ export function createFork(project) {
     form: { name: 'staging', data: 'current', ttl: '168h', time: timeValue(secondsOf(Date.now())) },
     isComplete: (f) => f.data !== 'at' || f.time.at !== undefined,
     command: (f) => `ltc fork ${shell(project)} ${shell(f.name)}${sourceOf(f).flag}${ttlFlag(f)}`,
+    effect: `The fork gets a copy of the project's apps, variables and secrets; nothing changes in ${project}.`,
     body: (f, set) =>
       html`<${Field} f=${f} s=${set} name="name" label="Name" required />
         <${Choice}
@@ -79,8 +80,8 @@ export function createFork(project) {
               Data without point-in-time recovery comes from its last snapshot or backup before that time.
             </p>`
         }
-        <${Choice} f=${f} s=${set} name="ttl" label="Delete it" options=${lifetimes} />
-        <p>The fork gets the project's apps, variables and secrets. Its addresses have a password.</p>`,
+        <${Choice} f=${f} s=${set} name="ttl" label="Delete it" options=${lifetimes} />`,
+    details: 'Its addresses have a password.',
     run: async (f) => {
       const request = { name: f.name.trim(), source: sourceOf(f).source, ttl: f.ttl };
       const fork = await call('POST', `/projects/${project}/forks`, request);
@@ -99,6 +100,7 @@ export function changeFork(fork, done) {
     command: (f) =>
       `ltc fork update ${fork.name}${ttlFlag(f)} ${listFlags('allow', words(f.allow))} --public=${f.public}` +
       (f.newPassword ? ' --new-password' : ''),
+    effect: `The fork may have its parent's credentials, so whatever you let it reach can take it for ${fork.parent}.`,
     body: (f, set) =>
       html`<${Choice}
           f=${f}
@@ -108,7 +110,6 @@ export function changeFork(fork, done) {
           options=${[['', 'As before: ' + expiry(fork)], ...lifetimes]}
         />
         <${Field} f=${f} s=${set} name="allow" label="Outgoing connections" hint="Such as 192.0.2.7:443" />
-        <p>The fork may have its parent's credentials, so whatever it reaches can take it for ${fork.parent}.</p>
         <${Checkbox} f=${f} s=${set} name="public" label="Let visitors in without a password" />
         <${Checkbox} f=${f} s=${set} name="newPassword" label="Replace the password, and log all visitors out" />`,
     run: async (f) => {
@@ -126,7 +127,8 @@ export function refreshFork({ name, parent }, done) {
     action: 'Refresh',
     danger: true,
     command: `ltc fork refresh ${name}`,
-    body: html`<p>Its data is deleted, and it gets the current data of ${parent}. It keeps its apps and variables.</p>`,
+    effect: `The data of ${name} is deleted, and it gets the current data of ${parent}.`,
+    details: 'It keeps its apps and variables.',
     run: async () => {
       await call('POST', `${forkPath(name)}/refresh`, {});
       done();
@@ -141,7 +143,8 @@ export function removeFork({ name, parent }, done, remark) {
     action: 'Remove',
     danger: true,
     command: `ltc fork remove ${name}`,
-    body: html`<p>Its apps and data are deleted. Nothing changes in ${parent}. ${remark}</p>`,
+    effect: `Its apps and data are deleted; nothing changes in ${parent}.`,
+    details: remark,
     run: async () => {
       await call('DELETE', forkPath(name));
       done();

@@ -1,8 +1,8 @@
 // A project at a glance: its state, addresses, last release, and how its data is protected.
 import { html } from './lib.js';
-import { projectOf, shortName, sortedApps } from './store.js';
+import { isJob, projectOf, shortName, sortedApps } from './store.js';
 import { Icon, Link, summary } from './ui.js';
-import { moment, since } from './format.js';
+import { count, moment, since } from './format.js';
 
 const SHOWN_URLS = 2;
 
@@ -12,6 +12,14 @@ export const servicesByProject = () =>
     sortedApps().filter((a) => !a.spec.origin?.one_off),
     (a) => projectOf(a.spec.name),
   );
+
+// countApps describes a project's apps, as in "2 services, 1 database".
+export function countApps(apps) {
+  const databases = apps.filter((a) => a.spec.service_template).length;
+  const services = apps.filter((a) => !a.spec.service_template && !isJob(a.spec)).length;
+  const parts = [(services || !databases) && count(services, 'service'), databases && count(databases, 'database')];
+  return parts.filter(Boolean).join(', ');
+}
 
 // projectState returns the severity and a few words for the worst state among a project's apps.
 // failing has the names of those that mostly answer with errors.
@@ -56,13 +64,14 @@ export function LastRelease({ project: { name, release } }) {
   if (!release) return html`<div class="fact"><${Icon} name="Rocket" />No release yet</div>`;
   const hasFailed = ['failed', 'interrupted'].includes(release.state);
   const title = release.number ? `Release ${release.number}` : 'Last deploy';
+  const commit = release.commit ? ` (${release.commit.slice(0, 7)})` : '';
   const result = release.state === 'succeeded' ? '' : ' ' + release.state;
   return html`<a
     class="fact ${hasFailed ? 'bad' : ''}"
     href=${`/projects/${name}/deploys/${encodeURIComponent(release.id)}`}
     title=${moment(release.created_at)}
   >
-    <${Icon} name="Rocket" />${`${title}${result}, ${since(release.created_at)} ago by ${release.user}`}
+    <${Icon} name="Rocket" />${`${title}${commit}${result}, ${since(release.created_at)} ago by ${release.user}`}
   </a>`;
 }
 

@@ -1,7 +1,6 @@
 // The brain gives advice as ltc commands. This table says which page or dialog does the same in the dashboard.
 // That includes the remedies of errors. A button sends an ordinary request with the user's own rights.
 // TestDashboardSaysWhy checks that it covers the commands of all alerts and problems.
-import { html } from './lib.js';
 import { app, call, complete, get } from './api.js';
 import { projectOf, store } from './store.js';
 import { ask } from './ui.js';
@@ -11,15 +10,15 @@ const link = (label, href) => ({ label, href });
 const linkToForm = (label, href, detail) => ({ label, href, detail, allowed: mayChange });
 const forAdmins = (remedy) => ({ ...remedy, allowed: isAdmin });
 
-// action is a button that shows text and asks for confirmation before it calls request.
-function action(label, text, request, { danger = false } = {}) {
+// action is a button that says its effect, and asks for confirmation before it calls request.
+function action(label, effect, request, { danger = false, details = '' } = {}) {
   const open = (command, done) => {
     const run = async () => {
       await request();
       done?.();
       return 'Done.';
     };
-    ask({ title: label, action: label, danger, command, body: html`<p>${text}</p>`, run });
+    ask({ title: label, action: label, danger, command, effect, details, run });
   };
   return { label, open, allowed: mayChange };
 }
@@ -39,7 +38,7 @@ const post = (path, body) => () => call('POST', path, body);
 const remove = (path) => () => call('DELETE', path);
 
 const updateImage = (name, image) =>
-  action('Update', `${name} gets the new image. If that doesn't start, the old one comes back.`, async () => {
+  action('Update', `${name} gets the new image, and if that doesn't start, the old one comes back.`, async () => {
     const { app: current } = await get(app(name));
     await call('PUT', app(name), { app: { ...current, image: image ?? current.image }, pull: true });
   });
@@ -71,14 +70,14 @@ const keepData = (name) =>
 const restart = (name, index) =>
   action(
     'Restart',
-    `${name} gets new containers. Files outside its volumes are lost.`,
+    `${name} gets new containers; only files outside volumes are lost.`,
     post(`${app(name)}/restart`, { index }),
   );
 
 const removeCell = (id) =>
   action(
     `Remove ${id}`,
-    "The cell's certificate is revoked, and it needs a new token to join again. The volumes on it are unavailable until then.",
+    'The cell leaves the cluster, and the volumes on it are unavailable until it joins again with a new token.',
     post(`/cells/${id}/revoke`),
     { danger: true },
   );
@@ -86,7 +85,7 @@ const removeCell = (id) =>
 const removeBrain = (name) =>
   action(
     `Remove the brain ${name}`,
-    "It no longer votes. Its machine keeps a copy of the cluster's state and keys.",
+    "It no longer votes, but its machine keeps a copy of the cluster's state and keys.",
     remove(`/brains/${name}`),
     { danger: true },
   );
@@ -99,7 +98,7 @@ const checkBackups = (scope) =>
 const cancelOperation = (id) =>
   action(
     'Cancel the operation',
-    'It stops, and undoes what it can. Operations then says what it has left.',
+    'It stops, and undoes what it can; Operations then says what it has left.',
     post(`/operations/${id}/cancel`),
     { danger: true },
   );
@@ -143,7 +142,7 @@ const rows = [
 
   ['run \\S+', () => linkToForm('Run a task', '/tasks')],
   ['task (?:show|cancel) NAME', (name) => link(`Task ${name}`, `/tasks/${name}`)],
-  ['schedules(?: .*)?', () => link('Schedules', '/schedules')],
+  ['schedules(?: .*)?|schedule (?:show|run) .*', () => link('Schedules', '/schedules')],
 
   ['operations|operation show NAME', () => link('Operations', '/operations')],
   ['operation cancel NAME', cancelOperation],
@@ -175,7 +174,7 @@ const rows = [
     (project) =>
       action(
         'Remove the repository',
-        'The apps keep running. Its credentials are deleted, and its previews expire.',
+        "The apps keep running, but the repository's credentials are deleted, and its previews expire.",
         remove(`/repositories/${project}`),
         { danger: true },
       ),

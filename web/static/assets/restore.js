@@ -6,6 +6,9 @@ import { TypedConfirmation, askJob, checkTyped, runJob } from './data-forms.js';
 import { isCurrent, newestFirst, snapshotPath, volumeNames as names, volumePath } from './volume-lists.js';
 import { bytes, moment, shell, since, volumeName as name } from './format.js';
 
+const SNAPSHOT_DETAILS = 'The current data becomes a snapshot of the kind "replaced".';
+const UNDO_DETAILS = 'You can undo this under Volumes.';
+
 // restore offers the snapshots and backups of a volume, or the backups of all volumes if v is null.
 export const restore = (v, done) =>
   askJob({
@@ -13,11 +16,14 @@ export const restore = (v, done) =>
     action: 'Restore',
     danger: true,
     form: { typed: '' },
+    effect: effectOfChoice,
     body: (f, set) => html`<${Choices} id=${v?.id} f=${f} set=${set} />`,
     command: ({ choice: c, together }) =>
       c?.snapshot
         ? `ltc volume rollback ${shell(name(c.volume))} ${shell(c.snapshot.name)}`
         : c && `ltc volume restore ${[c.backup, ...(together ? c.others : [])].map((b) => shell(b.name)).join(' ')}`,
+    details: (f) =>
+      f.choice?.snapshot ? SNAPSHOT_DETAILS : f.choice?.volume && isKept(f.choice.volume) && UNDO_DETAILS,
     run,
     done,
   });
@@ -29,7 +35,8 @@ export const rollBack = ({ snapshot, volumes }, done) =>
     action: 'Roll back',
     danger: true,
     command: `ltc volume rollback ${volumes.map(name).join(' ')} ${shell(snapshot.name)}`,
-    body: () => html`<${SnapshotEffect} snapshot=${snapshot} volumes=${volumes} />`,
+    effect: snapshotEffect(snapshot, volumes),
+    details: SNAPSHOT_DETAILS,
     run: () => runRollback(snapshot, volumes),
     done,
   });
@@ -43,16 +50,14 @@ export function restoreTogether(project, backups, done) {
     danger: true,
     form: { typed: '', ...Object.fromEntries(backups.map((b) => [b.name, true])) },
     command: (f) => chosen(f).length > 0 && ['ltc volume restore', ...chosen(f).map((b) => shell(b.name))].join(' '),
+    effect: `The data goes back by ${since(backups[0].at)}, and the apps that use it restart; the replaced volumes are kept.`,
     body: (f, set) =>
       html`<fieldset class="choices">
           <legend>Volumes</legend>
           ${backups.map((b) => html`<${Checkbox} f=${f} s=${set} name=${b.name} label=${name(b.volume)} />`)}
         </fieldset>
-        <div class="note info">
-          The data goes back by ${since(backups[0].at)}, and the apps that use it restart. The replaced volumes are
-          kept, so you can undo this under Volumes.
-        </div>
         <${TypedConfirmation} f=${f} s=${set} text=${project} />`,
+    details: UNDO_DETAILS,
     run: (f, report) => {
       if (!chosen(f).length) throw new Error('Choose what to restore.');
       checkTyped(f, project);
@@ -68,11 +73,8 @@ export const undoRestore = (v, done) =>
     title: `Undo the restore of ${name(v.replaced.volume)}`,
     action: 'Undo restore',
     command: `ltc volume restore --undo ${shell(name(v))}`,
-    body: () =>
-      html`<p>
-        This brings back the data from ${moment(v.replaced.at)}, including in volumes that were restored together with
-        this one. Their instances restart, and the current data is kept.
-      </p>`,
+    effect: `The data goes back to ${moment(v.replaced.at)}, and the apps that use it restart; the current data is kept.`,
+    details: 'This includes the volumes that were restored together with this one.',
     run: async () => {
       const all = await get('/volumes');
       const others = all.filter((o) => o.replaced?.at === v.replaced.at && o.id !== v.id && o.state === 'ORPHAN');
@@ -157,32 +159,40 @@ function Choices({ id, f, set }) {
           </label>`,
       )}
     </fieldset>`;
-  const { snapshot, backup, volume, group } = f.choice ?? {};
+  const { backup, volume } = f.choice ?? {};
+  const isEmpty = all?.backups?.length === 0 && !all.snapshots.length;
+  if (isEmpty)
+    return html`<p>There is nothing to restore yet. <a href="/backups">Go to Backups</a> to make a backup.</p>`;
   return html`${id && list('Snapshots', all?.snapshots)} ${list('Backups', all?.backups)}
-  ${snapshot && html`<${SnapshotEffect} snapshot=${snapshot} volumes=${[volume, ...group]} />`}
-  ${backup && html`<${BackupEffect} f=${f} set=${set} />`}`;
+  ${backup && volume && html`<${Replacement} f=${f} set=${set} />`}`;
 }
 
 function restarts(volumes) {
   const apps = [...new Set(volumes.flatMap((v) => v.apps ?? []))];
-  return apps.length ? ` The instances of ${apps.join(', ')} restart.` : '';
+  return apps.length ? `, and restarts ${apps.join(', ')}` : '';
 }
 
-function SnapshotEffect({ snapshot, volumes }) {
-  const effect = `This rolls ${names(volumes)} back by ${since(snapshot.at)}.`;
-  const kept = 'Nothing is lost: the current data is kept as a snapshot of the kind "replaced".';
-  return html`<div class="note info" role="status">${`${effect} ${kept}${restarts(volumes)}`}</div>`;
+// isKept reports whether a restore can keep the volume that it replaces.
+const isKept = (volume) => !volume.away && volume.state !== 'LOST';
+
+const snapshotEffect = (snapshot, volumes) =>
+  `This rolls ${names(volumes)} back by ${since(snapshot.at)}${restarts(volumes)}; the current data is kept.`;
+
+function effectOfChoice({ choice, together }) {
+  if (!choice) return 'Nothing changes until you have chosen what to restore.';
+
+  const { snapshot, backup, volume, group } = choice;
+  if (snapshot) return snapshotEffect(snapshot, [volume, ...group]);
+  if (!volume) return `This recreates ${name(backup.volume)}, and replaces nothing.`;
+
+  const volumes = [volume, ...(together ? group : [])];
+  const kept = isKept(volume) ? '; the current data and its snapshots are kept' : '';
+  return `This rolls ${names(volumes)} back by ${since(backup.at)}${restarts(volumes)}${kept}.`;
 }
 
-function BackupEffect({ f, set }) {
-  const { backup, volume, group } = f.choice;
-  if (!volume)
-    return html`<div class="note info" role="status">This recreates ${name(backup.volume)}. Nothing is replaced.</div>`;
-  const volumes = [volume, ...(f.together ? group : [])],
-    kept =
-      volume.away || volume.state === 'LOST'
-        ? ''
-        : ' The current data and its snapshots are kept, so you can undo this under Volumes.';
+// Replacement has the fields for a backup that replaces a volume.
+function Replacement({ f, set }) {
+  const { volume, group } = f.choice;
   return html`${
       group.length > 0 &&
       html`<${Checkbox}
@@ -191,9 +201,5 @@ function BackupEffect({ f, set }) {
         name="together"
         label=${`Also restore ${names(group)} from the same moment, so that the data matches`}
       />`
-    }
-    <div class="note info" role="status">
-      ${`This rolls ${names(volumes)} back by ${since(backup.at)}.${kept}`}${restarts(volumes)}
-    </div>
-    <${TypedConfirmation} f=${f} s=${set} text=${name(volume)} />`;
+    } <${TypedConfirmation} f=${f} s=${set} text=${name(volume)} />`;
 }

@@ -256,3 +256,6 @@ export const sortedCells = () =>
     .sort((x, y) => x.spec.id.localeCompare(y.spec.id, 'en', { numeric: true }));
 export const instancesOf = (a) =>
   [...a.ids].map((id) => store.instances.get(id)).sort((x, y) => x.index - y.index || x.since - y.since);
+
+// isJob reports whether an app is a job of a Compose file, which only runs on its schedules.
+export const isJob = (spec) => !!spec.origin?.schedules;

@@ -166,18 +166,24 @@ export function Toasts() {
 
 // showError shows the error of a request that has no dialog or page to show it: as a notification, or in a dialog if it has remedies.
 export function showError(error) {
-  if (error.remedies) ask({ title: "That didn't work", error });
+  if (error.remedies) open({ title: "That didn't work", error });
   else toast(error.message);
 }
 
-// ask opens a dialog. o has title, body (html), command (the equivalent ltc command),
-// action (the button's label), danger, and run: async (form) → notification. Without run, it only shows o.error.
-// body, command, action and danger may be functions of the form. The button is disabled while o.isComplete(form) is false.
 /** @type {(o: object) => void} */
 let open = () => {};
+
+// ask opens a dialog. effect is one sentence that says what will happen to the site and its data, and has to name any loss of data.
+// body has the fields. details and command, which is the equivalent ltc command, are folded. action is the button's label, and
+// run is async (form) → notification. The button is disabled while isComplete(form) is false.
+// effect, body, details, command, action and danger may be functions of the form.
+/** @param {Dialog} o */
 export function ask(o) {
   open(o);
 }
+
+/** @typedef {{ title: string, effect: string | ((form: any) => string), [option: string]: any }} Dialog */
+
 export function Dialogs() {
   const [o, set] = useState(null);
   open = (x) => set({ ...x, key: Math.random() });
@@ -192,6 +198,7 @@ function Ask({ o, done }) {
   useLayoutEffect(() => {
     const before = /** @type {HTMLElement} */ (document.activeElement);
     ref.current.showModal();
+    if (document.activeElement.matches('summary')) ref.current.querySelector('.acts button').focus();
     return () => before?.focus?.();
   }, []);
   const submit = async (e) => {
@@ -210,20 +217,24 @@ function Ask({ o, done }) {
   };
   const closeOnLink = (e) => e.target.closest('a') && ref.current.close();
   const change = (k, v) => setForm((f) => ({ ...f, [k]: v }));
-  const [command, action, danger] = [o.command, o.action, o.danger].map((v) => (typeof v === 'function' ? v(form) : v));
-  return html`<dialog ref=${ref} onClose=${done} aria-labelledby="ask-title">
-    <form onSubmit=${submit}>
+  const current = (v) => (typeof v === 'function' ? v(form, change) : v);
+  const [effect, details, command, action, danger] = [o.effect, o.details, o.command, o.action, o.danger].map(current);
+  return html`<dialog ref=${ref} onClose=${done} aria-labelledby="ask-title" aria-describedby=${effect && 'ask-effect'}>
+    <form onSubmit=${submit} onClick=${closeOnLink}>
       <h2 id="ask-title">${o.title}</h2>
-      <div class="stack">
-        ${typeof o.body === 'function' ? o.body(form, change) : o.body}
+      <div class="stack fit">
+        ${effect && html`<p id="ask-effect" class="wrap" role="status">${effect}</p>`} ${current(o.body)}
         ${
-          command &&
-          html`<div>
-            <div class="hint">Equivalent command</div>
-            <div class="cmd">${withWholeFlags(command)}</div>
-          </div>`
+          (details || command) &&
+          html`<details class="fine-print">
+            <summary>${details ? 'Details' : 'Equivalent command'}</summary>
+            <div class="stack tight fit">
+              ${details && html`<div class="stack tight fit wrap">${details}</div>`}
+              ${command && html`<div class="cmd">${withWholeFlags(command)}</div>`}
+            </div>
+          </details>`
         }
-        ${error && html`<div class="note bad lines" role="alert" onClick=${closeOnLink}><${ErrorText} error=${error} /></div>`}
+        ${error && html`<div class="note bad lines" role="alert"><${ErrorText} error=${error} /></div>`}
       </div>
       <div class="acts">
         <button type="button" onClick=${() => ref.current.close()}>${busy || !o.run ? 'Close' : 'Cancel'}</button>
@@ -407,3 +418,12 @@ export function warnOnce(advice) {
     throw new Error(`${warnings}\n${advice}`);
   };
 }
+
+// projectInput has the attributes of a field for a project's name.
+export const projectInput = {
+  required: true,
+  pattern: '[a-z0-9]([a-z0-9\\-]*[a-z0-9])?',
+  title: 'Lower-case letters, digits and -',
+  maxlength: 63,
+  placeholder: 'shop',
+};

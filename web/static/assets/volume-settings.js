@@ -84,24 +84,20 @@ function edit({ subject, argument, scope, current, proposed = {}, canInherit = f
     action: 'Save',
     form: { ...before, ...proposed },
     command: (f) => options(f) && `ltc volume set ${argument} ${options(f)}`,
+    effect: (f) =>
+      f.snapshots && !before.snapshots
+        ? 'The apps restart once while their volumes are converted, and a busy database then writes about half as fast.'
+        : "The new settings apply from now on, and the current data doesn't change.",
     body: (f, set) => {
       const change = (key, value) => {
         set(key, value);
         set('consent', false);
       };
-      return html`<span class="muted">${note}</span>
-        ${canInherit && html`<${Checkbox} f=${f} s=${change} name="inherit" label="Use the project's settings again" />`}
-        ${!f.inherit && html`<${Settings} f=${f} s=${change} />`}
-        ${
-          f.snapshots &&
-          !before.snapshots &&
-          html`<div class="note">
-            The apps restart once while their volumes are converted. With snapshots, a busy database writes about half
-            as fast.
-          </div>`
-        }
-        ${needsConsent(f) && html`<${Checkbox} f=${f} s=${set} name="consent" label="Delete these snapshots permanently" />`}`;
+      return html`${canInherit && html`<${Checkbox} f=${f} s=${change} name="inherit" label="Use the project's settings again" />`}
+      ${!f.inherit && html`<${Settings} f=${f} s=${change} />`}
+      ${needsConsent(f) && html`<${Checkbox} f=${f} s=${set} name="consent" label="Delete these snapshots permanently" />`}`;
     },
+    details: note,
     run: async (f) => {
       if (!options(f)) return 'Nothing has changed.';
       try {
@@ -158,13 +154,9 @@ export async function failOver(v, done) {
     action: 'Fail over',
     danger: true,
     command: `ltc volume failover ${volumeName(v)} --to ${shell(plan.to)}`,
-    body: () =>
-      html`<p>
-          ${volumeNames(plan.volumes)} can continue with the copy on ${plan.to}.
-          <b>Everything that was written after ${moment(plan.current_at)} is lost.</b> If ${plan.from} comes back, its
-          newer data is kept as a stranded snapshot.
-        </p>
-        <${Warnings} list=${plan.warnings ?? []} />`,
+    effect: `${volumeNames(plan.volumes)} can continue with the copy on ${plan.to}, but everything that was written after ${moment(plan.current_at)} is lost.`,
+    body: () => html`<${Warnings} list=${plan.warnings ?? []} />`,
+    details: `If ${plan.from} comes back, its newer data is kept as a stranded snapshot.`,
     run: async () => {
       await runJob(path, { cell: plan.to, current_at: plan.current_at }, 'to');
       return `${volumeNames(plan.volumes)} failed over to ${plan.to}.`;

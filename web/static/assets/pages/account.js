@@ -62,6 +62,7 @@ function Tokens({ show }) {
         ]
           .filter(Boolean)
           .join(' '),
+      effect: 'The token lets a script act with your rights, or with fewer, and is shown only once.',
       body: (f, s) =>
         html`<${Field} f=${f} s=${s} name="name" label="Name" required />
           <${Field}
@@ -97,7 +98,7 @@ function Tokens({ show }) {
       action: 'Remove',
       danger: true,
       command: `ltc token remove ${t.user}/${t.name}`,
-      body: html`<p>The token stops working at once. The apps that it has deployed keep running.</p>`,
+      effect: 'The token stops working at once; the apps that it has deployed keep running.',
       run: () => call('DELETE', `/named-tokens/${t.id}`).then(() => void load()),
     });
   const columns = {
@@ -124,6 +125,7 @@ function Keys() {
       title: 'Add an SSH key',
       action: 'Add',
       form: { name: '', key: '' },
+      effect: 'Whoever has its private key can use Git and SSH with your rights.',
       body: (f, s) =>
         html`<${Field} f=${f} s=${s} name="name" label="Name" required />
           <${Field}
@@ -145,7 +147,7 @@ function Keys() {
       action: 'Remove',
       danger: true,
       command: `ltc ssh-key remove ${uniqueName(k)}`,
-      body: html`<p>Its open connections end at once.</p>`,
+      effect: 'The key stops working, and its open connections end at once.',
       run: () => call('DELETE', `/ssh-keys/${encodeURIComponent(uniqueName(k))}`).then(() => void load()),
     });
   const columns = {
@@ -202,6 +204,7 @@ export function Account() {
       action: 'Change',
       form: { current: '', password: '' },
       command: 'ltc user passwd',
+      effect: 'You will be logged out in other browsers.',
       body: (f, s) =>
         html`<${CurrentPassword} f=${f} s=${s} />
           <${Field}
@@ -213,8 +216,7 @@ export function Account() {
             autocomplete="new-password"
             minlength="10"
             required
-          />
-          <p>You will be logged out in other browsers.</p>`,
+          />`,
       run: (f) =>
         changeAccount({ password: f.password, current_password: f.current }).then(() => 'Your password was changed.'),
     });
@@ -224,9 +226,8 @@ export function Account() {
       action: 'Replace',
       form: { current: '' },
       command: 'ltc user token ' + session.name,
-      body: (f, s) =>
-        html`<${CurrentPassword} f=${f} s=${s} />
-          <p>The token that your ltc uses stops working at once. Named tokens stay.</p>`,
+      effect: 'The token that your ltc uses stops working at once; named tokens stay.',
+      body: (f, s) => html`<${CurrentPassword} f=${f} s=${s} />`,
       run: async (f) => show(await changeAccount({ new_token: true, current_password: f.current })),
     });
 

@@ -88,7 +88,7 @@ function OpenToken({ token, done }) {
       action: 'Revoke',
       danger: true,
       command: `ltc token remove ${token.id}`,
-      body: html`<p>No machine can join with it any more. Machines that have joined stay.</p>`,
+      effect: 'No machine can join with it any more; machines that have joined stay.',
       run: () => call('DELETE', `/tokens/${token.id}`).then(done),
     });
   const kind = token.brain ? 'brain' : 'cell';

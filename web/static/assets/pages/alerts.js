@@ -20,19 +20,20 @@ const silence = (a, done) =>
     action: 'Silence',
     form: { hours: '2' },
     command: (f) => `ltc alert silence ${shell(a.id)} --for ${f.hours}h${a.project ? ' --project ' + a.project : ''}`,
+    effect: 'No message is sent about this alert for a while.',
     body: (f, set) =>
-      html`<p>No message is sent about "${a.summary}" for a while.</p>
-        <label class="field">
-          Hours
-          <input
-            type="number"
-            required
-            min="1"
-            max="8000"
-            value=${f.hours}
-            onInput=${(e) => set('hours', e.target.value)}
-          />
-        </label>`,
+      html`<label class="field">
+        Hours
+        <input
+          type="number"
+          required
+          min="1"
+          max="8000"
+          value=${f.hours}
+          onInput=${(e) => set('hours', e.target.value)}
+        />
+      </label>`,
+    details: a.summary,
     run: async (f) => {
       await call('POST', '/silences', {
         match: a.id,
@@ -100,6 +101,7 @@ const addReceiver = (done) =>
     title: 'Add a receiver',
     action: 'Add',
     form: { kind: 'Webhook', url: '', project: isAdmin() ? '' : (ownProject() ?? 'default') },
+    effect: 'From now on, alerts are also sent to this address.',
     body: (f, set) =>
       html`<${Choice}
           f=${f}
@@ -151,7 +153,7 @@ function Receiver({ r, done }) {
       title: `Remove ${r.name}`,
       action: 'Remove',
       danger: true,
-      body: html`<p>It gets no more messages.</p>`,
+      effect: 'It gets no more messages.',
       run: () => call('DELETE', path).then(done),
     });
   return html`<tr>

@@ -1,6 +1,6 @@
 import { html } from '../lib.js';
 import { app, call } from '../api.js';
-import { store, useStore, instancesOf, projectOf, stateOf, upCount, hasTerminal } from '../store.js';
+import { isJob, store, useStore, instancesOf, projectOf, stateOf, upCount, hasTerminal } from '../store.js';
 import { AppState, Empty, Head, Link, Tabs, showError, summary, toast, useTick } from '../ui.js';
 import { AppCharts } from '../history.js';
 import { AppExplanation } from '../explanation.js';
@@ -57,20 +57,26 @@ export function App({ name, tab = '' }) {
 
 /** @param {{ spec: API.LiveApp }} props */
 function Actions({ spec }) {
+  const overview = '/projects/' + projectOf(spec.name);
   const start = () => act.start(spec).then(() => toast(`${spec.name} is starting.`), showError);
   const unpause = () =>
     call('POST', `${app(spec.name)}/orders`, { action: 'unpause' }).then(
       () => toast(`${spec.name} continues.`),
       showError,
     );
+  const isDatabase = !!spec.service_template; // its version and its removal need the care of the project's section Databases
   return html`${spec.orders?.pause > 0 && html`<button class="primary" onClick=${unpause}>Unpause</button>`}
-    <button onClick=${() => act.scale(spec)}>Scale</button>
-    <button onClick=${() => act.restart(spec)} disabled=${spec.stopped}>Restart</button>
-    <button onClick=${() => act.update(spec)}>Update image</button> ${
-      spec.stopped
-        ? html`<button class="primary" onClick=${start}>Start</button>`
-        : html`<button onClick=${() => act.stop(spec)}>Stop</button>`
-    } <button class="danger" onClick=${() => act.remove(spec)}>Remove</button>`;
+  ${isDatabase && html`<a class="button" href=${overview}>Manage the database</a>`}
+  ${isJob(spec) && html`<a class="button" href=${overview}>Show its schedule</a>`}
+  ${!isDatabase && !isJob(spec) && html`<button onClick=${() => act.scale(spec)}>Scale</button>`}
+  ${!spec.stopped && !isJob(spec) && html`<button onClick=${() => act.restart(spec)}>Restart</button>`}
+  ${!isDatabase && html`<button onClick=${() => act.update(spec)}>Update image</button>`}
+  ${
+    spec.stopped
+      ? html`<button class="primary" onClick=${start}>Start</button>`
+      : html`<button onClick=${() => act.stop(spec)}>Stop</button>`
+  }
+  ${!isDatabase && html`<button class="danger" onClick=${() => act.remove(spec)}>Remove</button>`}`;
 }
 
 // hasRecovered reports whether an app runs again after a failed update, which Rollout already explains.

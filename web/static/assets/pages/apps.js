@@ -50,7 +50,7 @@ export function Apps() {
   const all = sortedApps(),
     projects = [...new Set(all.map((a) => projectOf(a.spec.name)))];
   const shown = all.filter((a) => matches(a, text, filter) && (!project || projectOf(a.spec.name) === project));
-  return html`<${Head} title="Apps" sub="The services of all projects.">
+  return html`<${Head} title="Apps" sub="The services and databases of all projects.">
       ${
         mayChange() &&
         html`<a class="button" href="/deploy">Deploy a project</a>

@@ -117,22 +117,19 @@ export function editPlan(plan, { warn, load }) {
     action: 'Save',
     form: isNew ? { ...proposedPlan, now: true } : plan,
     command: (f) => `${commandOf(plan, f)} --every ${shell(f.cron)}${keepFlags(f).join('')}`,
+    effect: (f) =>
+      `The apps ${f.stop ? 'stop' : 'may pause'} briefly for each backup, and the plan deletes those of its backups that it doesn't keep.`,
     body: (f, set) =>
       html`<${Schedule} f=${f} s=${set} name="cron" />
         <fieldset class="retention">
           <legend>Backups to keep</legend>
           ${retention.map(([key, label]) => html`<${Field} f=${f} s=${set} name=${key} label=${label} type="number" min="0" />`)}
-          <span class="hint">The plan deletes the rest of its backups. Leave all four empty to keep everything.</span>
+          <span class="hint">Leave all four empty to keep everything.</span>
         </fieldset>
         ${isNew && html`<${Checkbox} f=${f} s=${set} name="now" label="Also back up now" />`}
-        <${Options} f=${f} s=${set} />
-        ${
-          isAdmin() &&
-          !plan.cluster &&
-          html`<span class="hint"
-            >Because you are an admin, only admins can change this plan or delete its backups.</span
-          >`
-        }`,
+        <${Options} f=${f} s=${set} />`,
+    details:
+      isAdmin() && !plan.cluster && 'Because you are an admin, only admins can change this plan or delete its backups.',
     run: async (f, report) => {
       const keep = Object.fromEntries(rulesOf(f).map(([key]) => [key, Number(f[key])]));
       await savePlan(plan, { cron: f.cron, ...keep, ...optionsOf(f) });
@@ -153,7 +150,7 @@ function endPlan(plan, done) {
     action: 'Turn off',
     danger: true,
     command: commandOf(plan) + ' --every off',
-    body: html`<p>It makes no more backups. The existing ones are kept.</p>`,
+    effect: 'The plan makes no more backups; the existing ones are kept.',
     run: async () => {
       await savePlan(plan, { cron: '' });
       done();
@@ -170,9 +167,8 @@ export function backUpNow(scope, { status, warn, load }) {
     action: 'Back up',
     form: optionsOf(plan ?? {}),
     command: (f) => commandOf(scope, f),
-    body: (f, set) =>
-      html`<p>The apps ${f.stop ? 'stop' : 'may pause'} briefly. The backup stays until you delete it.</p>
-        <${Options} f=${f} s=${set} />`,
+    effect: (f) => `The apps ${f.stop ? 'stop' : 'may pause'} briefly, and the backup stays until you delete it.`,
+    body: (f, set) => html`<${Options} f=${f} s=${set} />`,
     run: (f, report) => backUp(scope, f, report, warn),
     done: load,
   });

@@ -71,14 +71,15 @@ export function choosePassphrase({ isChange, done, next }) {
     action: isChange ? 'Change passphrase' : 'Continue',
     form: { generated: newPassphrase(), isOwn: false, own: '', copy: '' },
     command: 'ltc volume backups passphrase' + (isChange ? ' --change' : ''),
+    effect:
+      'If the cluster is lost, nobody can restore your backups without this passphrase, and Lattice never shows it again.',
     body: (f, set) =>
       html`<${PassphraseFields} f=${f} s=${set} /> ${
-          isChange &&
-          html`<span
-            >The existing backups get the new passphrase, too. Keep both until the change has succeeded. Copies of the
-            backups in other places still need the old one.</span
-          >`
+          isChange && html`<span>Keep both passphrases until the change has succeeded.</span>`
         }`,
+    details:
+      isChange &&
+      'The existing backups get the new passphrase, too. Copies of the backups in other places still need the old one.',
     run: async (f, report) => {
       const passphrase = f.isOwn ? f.own : f.generated;
       if (f.copy.trim() !== passphrase.trim())
@@ -95,11 +96,7 @@ export function choosePassphrase({ isChange, done, next }) {
 
 function PassphraseFields({ f, s }) {
   const secret = { type: 'password', autocomplete: 'new-password', required: true };
-  return html`<div class="note">
-      <b>If the cluster is lost, nobody can restore your backups without this passphrase.</b> Lattice never shows it
-      again. Keep it away from the cluster, such as in a password manager.
-    </div>
-    ${
+  return html`${
       f.isOwn
         ? html`<${Field} f=${f} s=${s} name="own" label="Your passphrase" ...${secret} />`
         : html`<div class="stack tight">
@@ -111,7 +108,14 @@ function PassphraseFields({ f, s }) {
             </div>
           </div>`
     }
-    <${Field} f=${f} s=${s} name="copy" label="Enter the copy that you saved" ...${secret} />
+    <${Field}
+      f=${f}
+      s=${s}
+      name="copy"
+      label="Enter the copy that you saved"
+      hint="Keep it away from the cluster, such as in a password manager."
+      ...${secret}
+    />
     <${Checkbox}
       f=${f}
       s=${s}
@@ -121,7 +125,7 @@ function PassphraseFields({ f, s }) {
     />`;
 }
 
-// Each kind of location has options, with their name in the API, a label and a hint.
+// Each kind of location has options, with their name in the API, a label, a hint, and perhaps attributes of their field.
 const locations = {
   directory: { text: "A directory on the brain's machine", example: '/mnt/usb/lattice', options: [] },
   s3: {
@@ -130,9 +134,15 @@ const locations = {
     options: [
       ['s3_endpoint', 'Endpoint', 'A URL. Leave it empty for Amazon S3.'],
       [
-        's3_credentials',
-        'Credentials file',
-        "Its path on the brain's machine. It has the format of ~/.aws/credentials.",
+        's3_access_key_id',
+        'Access key ID',
+        "Leave both parts of the key empty to use the machine's own AWS credentials.",
+      ],
+      [
+        's3_secret_key',
+        'Secret access key',
+        'Lattice stores it encrypted, and never shows it again. Keep a copy: you need it to restore a lost cluster.',
+        { type: 'password', autocomplete: 'new-password' },
       ],
     ],
   },
@@ -150,6 +160,7 @@ const locations = {
 function changeLocation(status, done) {
   const kinds = Object.entries(locations).map(([kind, { text }]) => [kind, text]);
   const optionsOf = (f) => locations[f.kind].options.map(([key]) => [key, f[key]?.trim()]).filter(([, value]) => value);
+  const hasKey = (f) => optionsOf(f).some(([key]) => ['s3_access_key_id', 's3_secret_key'].includes(key)); // ltc takes a file instead
   const flagsOf = (f) => optionsOf(f).map(([key, value]) => ` --${key.replaceAll('_', '-')} ${shell(value)}`);
   askJob({
     title: 'Change where backups go',
@@ -157,20 +168,18 @@ function changeLocation(status, done) {
     form: { kind: /^(s3|sftp):/.exec(status.location)?.[1] ?? 'directory', location: '', copy: true },
     command: (f) =>
       f.location &&
+      !hasKey(f) &&
       `ltc volume backups location ${shell(f.location.trim())}${flagsOf(f).join('')}${f.copy ? '' : ' --no-copy'}`,
+    effect:
+      'Backups go to the new location once it has passed a test; the apps keep running, and nothing is deleted at the old one.',
     body: (f, set) =>
       html`<${Choice} f=${f} s=${set} name="kind" label="Kind" options=${kinds} />
         <${Field} f=${f} s=${set} name="location" label="Location" placeholder=${locations[f.kind].example} required />
         ${locations[f.kind].options.map(
-          ([key, label, hint]) => html`<${Field} key=${key} f=${f} s=${set} name=${key} label=${label} hint=${hint} />`,
+          ([key, label, hint, input]) =>
+            html`<${Field} key=${key} f=${f} s=${set} name=${key} label=${label} hint=${hint} ...${input} />`,
         )}
-        <${Checkbox}
-          f=${f}
-          s=${set}
-          name="copy"
-          label="Copy the existing backups there"
-          hint="The new location is tested first, and nothing is deleted at the old one."
-        />`,
+        <${Checkbox} f=${f} s=${set} name="copy" label="Copy the existing backups there" />`,
     run: async (f, report) => {
       const request = { location: f.location.trim(), no_copy: !f.copy, ...Object.fromEntries(optionsOf(f)) };
       await runJob('/backup-location', request, 'complete', report);
@@ -186,7 +195,8 @@ function startOver(done) {
     action: 'Start over',
     danger: true,
     command: 'ltc volume backups location --start-over',
-    body: () => html`<p>Do this only if they are gone for good. New backups then go to the same location.</p>`,
+    effect:
+      'Lattice gives up on the missing backups, and makes new ones in the same location, so do this only if they are gone for good.',
     run: async () => {
       await runJob('/backup-location', { start_over: true }, 'complete');
       return 'Backups can be made again.';

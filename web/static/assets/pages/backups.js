@@ -93,7 +93,7 @@ export function ProjectBackups({ project, loadVolumes }) {
           </div>`
       }
     <//>
-    ${status?.passphrase && html`<${Drills} project=${project} status=${status} load=${load} />`}`;
+    ${status?.passphrase && html`<${Drills} project=${project} status=${status} hasBackup=${backups.list.value?.length !== 0} load=${load} />`}`;
 }
 
 function Buttons({ scope, backups }) {
@@ -190,12 +190,9 @@ function remove(backups, done) {
     danger: true,
     form: { typed: '' },
     command: 'ltc volume backups remove ' + backups.map((b) => shell(b.name)).join(' '),
-    body: (f, set) =>
-      html`<p>
-          It contains ${backups.map(sourceOf).join(', ')}. This can't be undone.
-          ${!isAdmin() && "Only an admin can delete the backups of an admin's plan."}
-        </p>
-        <${TypedConfirmation} f=${f} s=${set} text="delete" />`,
+    effect: `This backup of ${backups.map(sourceOf).join(', ')} is deleted permanently; the current data doesn't change.`,
+    body: (f, set) => html`<${TypedConfirmation} f=${f} s=${set} text="delete" />`,
+    details: !isAdmin() && "Only an admin can delete the backups of an admin's plan.",
     run: async (f) => {
       checkTyped(f, 'delete');
       for (const backup of left) {

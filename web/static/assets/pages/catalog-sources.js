@@ -48,9 +48,9 @@ const add = (isFirst, done) =>
     title: 'Add a catalogue',
     action: 'Add',
     form: { name: '', url: '', branch: '', token: '', ca: '', ...(isFirst && suggestion) },
+    effect: 'Every editor can then deploy its templates, so only add a catalogue that you trust.',
     body: (form, set) =>
-      html`<span>A catalogue is a Git repository of templates in Dokploy's format. Only add one that you trust.</span>
-        <${Field} f=${form} s=${set} name="name" label="Name" required />
+      html`<${Field} f=${form} s=${set} name="name" label="Name" required />
         <${Field} f=${form} s=${set} name="url" label="URL" type="url" required />
         <details>
           <summary>Branch and credentials</summary>
@@ -76,6 +76,7 @@ const add = (isFirst, done) =>
             </label>
           </div>
         </details>`,
+    details: "A catalogue is a Git repository of templates in Dokploy's format.",
     run: async ({ name, ...source }) => {
       await call('PUT', pathOf(name.trim()), source);
       done();
@@ -88,7 +89,7 @@ const update = ({ name, url }, done) =>
     title: `Update the catalogue ${name}?`,
     action: 'Update',
     command: 'ltc catalog update ' + shell(name),
-    body: html`<p class="wrap">This fetches the newest templates from ${url}. No project changes.</p>`,
+    effect: `This fetches the newest templates from ${url}; no project changes.`,
     run: async () => {
       await call('POST', `${pathOf(name)}/update`);
       done();
@@ -102,7 +103,7 @@ const remove = ({ name }, done) =>
     action: 'Remove',
     danger: true,
     command: 'ltc catalog remove ' + shell(name),
-    body: html`<p>Projects that were deployed from its templates keep running.</p>`,
+    effect: 'Projects that were deployed from its templates keep running.',
     run: async () => {
       await call('DELETE', pathOf(name));
       done();

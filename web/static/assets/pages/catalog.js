@@ -144,7 +144,7 @@ function Form({ template }) {
       <span class="hint"
         >Passwords are generated unless you set them. You'll find them on the project's Variables tab.</span
       >
-      <${Variables} list=${form.variables} set=${(list) => set('variables', list)} />
+      <${Variables} project=${form.project} list=${form.variables} set=${(list) => set('variables', list)} />
       ${error && html`<div class="note bad lines" role="alert">${error}</div>`}
       ${planned === form && html`<${Plan} plan=${plan} />`}
       <div class="row">

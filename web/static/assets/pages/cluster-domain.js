@@ -44,6 +44,7 @@ function DomainSettings() {
 }
 
 // askForSettings is ask for a dialog whose changesOf(form) returns settings by flag.
+/** @param {import('../ui.js').Dialog} dialog */
 function askForSettings({ changesOf, done, ...dialog }) {
   const flags = (f) => Object.entries(changesOf(f)).map(([name, value]) => `--${name} ${shell(value)}`);
   ask({
@@ -76,13 +77,14 @@ function changeDomain(settings, done) {
     form: { domain: settings.domain },
     changesOf: (f) => ({ domain: f.domain.trim() }),
     done,
+    effect: 'All apps get default addresses in the new domain, and their old ones stop working immediately.',
     body: (f, set) =>
       html`<${Field} f=${f} s=${set} name="domain" label="Domain" placeholder="apps.example.com" required />
         <div class="wrap">
           Point the DNS name <code>*.${f.domain.trim() || 'DOMAIN'}</code> at
           ${session.info.router_addresses?.join(', ')}, or at your public address if the cluster is behind NAT.
-        </div>
-        <div class="note">The old default addresses stop working immediately. ${INTERRUPTION}</div>`,
+        </div>`,
+    details: INTERRUPTION,
   });
 }
 
@@ -92,19 +94,18 @@ function changeProxies(settings, done) {
     form: { proxies: settings.proxies ?? '' },
     changesOf: (f) => ({ proxies: f.proxies.trim() }),
     done,
+    effect:
+      "Routers believe what these say about a visitor's address and about HTTPS, so only list your own tunnel or proxy.",
     body: (f, set) =>
       html`<${Field}
-          f=${f}
-          s=${set}
-          name="proxies"
-          label="Proxies"
-          hint="Addresses, networks, localhost or cloudflare, separated by commas"
-          placeholder="cloudflare, 10.0.0.0/8"
-        />
-        <div>
-          Routers believe what these say about a visitor's address and about HTTPS. Only list your own tunnel or proxy.
-        </div>
-        <div class="note">${INTERRUPTION}</div>`,
+        f=${f}
+        s=${set}
+        name="proxies"
+        label="Proxies"
+        hint="Addresses, networks, localhost or cloudflare, separated by commas"
+        placeholder="cloudflare, 10.0.0.0/8"
+      />`,
+    details: INTERRUPTION,
   });
 }
 
@@ -117,6 +118,10 @@ function changeACME(settings, done) {
     changesOf: (f) =>
       f.authority === 'off' ? { 'acme-url': '' } : { 'acme-url': urlOf(f), 'acme-email': f.email.trim() },
     done,
+    effect: (f) =>
+      f.authority === 'off'
+        ? 'Lattice no longer gets or renews certificates from an authority.'
+        : 'Lattice gets and renews the certificates for your host names from this authority.',
     body: (f, set) =>
       html`<${Choice}
           f=${f}
@@ -137,7 +142,7 @@ function changeACME(settings, done) {
               By saving, you accept the authority's terms of service.
               ${!settings['acme-dns'] && 'It must be able to reach your host names on port 80 or 443.'}
             </div>`
-        }
-        <div class="note">${INTERRUPTION}</div>`,
+        }`,
+    details: INTERRUPTION,
   });
 }

@@ -2,7 +2,8 @@
 import { html, useState } from '../lib.js';
 import { call } from '../api.js';
 import { usePolled } from '../watched.js';
-import { Failure, go, Head, toast } from '../ui.js';
+import { projectOf } from '../store.js';
+import { Failure, Field, go, Head, projectInput, toast } from '../ui.js';
 import { DraftNotes, FieldGroups, useDraft } from '../app-form.js';
 import { Variables, valuesOf } from '../variables.js';
 import { fullName, mayChange } from '../session.js';
@@ -22,8 +23,11 @@ export function Create() {
 function CreateForm({ fields }) {
   const [typed, setTyped] = useState({ name: '' });
   const [variables, setVariables] = useState([]);
+  const [project, setProject] = useState(new URLSearchParams(location.search).get('project')); // null: the page isn't about a project
+  const short = typed.name.trim();
+  const name = project && short && !short.includes('.') ? `${short}.${project}` : fullName(short);
   const body = {
-    values: { ...typed, name: fullName(typed.name.trim()) },
+    values: { ...typed, name },
     env: Object.fromEntries(variables.filter((v) => v.name).map((v) => [v.name.trim(), v.value])),
   };
 
@@ -31,17 +35,30 @@ function CreateForm({ fields }) {
     valuesOf(variables); // throws if a name is listed twice
     await call('POST', '/apps', app);
     toast(`${app.name} was created.`);
-    go('/apps/' + app.name);
+    go(project ? '/projects/' + projectOf(app.name) : '/apps/' + app.name);
   });
   const change = (field, text) => setTyped((old) => ({ ...old, [field.name]: text }));
 
   return html`<form class="form app-form" onSubmit=${submit}>
     <div class="stack fit">
+      ${
+        project !== null &&
+        html`<section class="card pad">
+          <${Field}
+            f=${{ project }}
+            s=${(_, text) => setProject(text)}
+            name="project"
+            label="Project"
+            hint="A new or an existing one"
+            ...${projectInput}
+          />
+        </section>`
+      }
       <${FieldGroups} fields=${fields} typed=${typed} errors=${draft.errors} disabled=${busy} change=${change} />
       <section class="card pad">
         <fieldset>
           <legend>Environment</legend>
-          <${Variables} list=${variables} set=${setVariables} />
+          <${Variables} project=${projectOf(name)} list=${variables} set=${setVariables} />
         </fieldset>
       </section>
     </div>

@@ -1,4 +1,4 @@
-// The databases of a project: services that were created from a template. A password only reaches the browser on request.
+// The databases of a project. A password only reaches the browser on request.
 import { html, useState } from '../lib.js';
 import { get, inProject } from '../api.js';
 import { shortName } from '../store.js';

@@ -1,6 +1,6 @@
 // The parts of the deploy page that edit files.
 import { html, useRef, useState } from '../lib.js';
-import { Icon, toast } from '../ui.js';
+import { Copyable, Icon, toast } from '../ui.js';
 import { Editor } from '../editor.js';
 import { FileChanges, changedFiles } from '../plan.js';
 
@@ -66,10 +66,9 @@ export function CurrentFiles({ form, change, current, error }) {
   const write = (name, text) =>
     setEdit({ original: edit?.original ?? current.files, files: { ...files, [name]: text } });
   const keepMine = () => setEdit({ original: current.files, files });
-  const hasConflict = !current.read_only && isOutdated(form, current);
+  const hasConflict = isOutdated(form, current);
 
-  return html`${current.read_only && html`<div class="note info">${current.read_only}</div>`}
-  ${current.note && html`<div class="note">${current.note}</div>`}
+  return html`${current.note && html`<div class="note">${current.note}</div>`}
   ${
     hasConflict &&
     html`<div class="note stack tight fit" role="alert">
@@ -83,11 +82,45 @@ export function CurrentFiles({ form, change, current, error }) {
   }
   ${
     files &&
-    html`<${Files} key=${release.name} files=${files} error=${error} write=${!current.read_only && write}>
+    html`<${Files} key=${release.name} files=${files} error=${error} write=${write}>
       ${edit && html`<button type="button" class="quiet" onClick=${() => setEdit(undefined)}>Discard my changes</button>`}
       <span class="hint">Release ${release.number}</span>
     <//>`
   }`;
+}
+
+// DeployElsewhere says how to deploy the next version of a release whose files can't be edited here. current is as for CurrentFiles.
+export function DeployElsewhere({ current: { release, read_only: reason, command, files }, change }) {
+  return html`<div class="stack fit">
+    <div class="card setting-rows">
+      <div>
+        <div class="stack tight fit">
+          <b>To deploy a new version, run this in the directory that has the code:</b>
+          <${Copyable} text=${command} label="the command" />
+          <span class="hint">${reason}</span>
+        </div>
+      </div>
+      <div>
+        <span>Or let Lattice follow a Git branch, and deploy each new commit.</span>
+        <button class="primary" onClick=${() => change({ from: 'repository' })}>
+          <${Icon} name="GitBranch" />Connect a repository
+        </button>
+      </div>
+      <div>
+        <span>To change only the configuration, you need no new code.</span>
+        <a class="button" href=${`/projects/${release.project}/variables`}
+          ><${Icon} name="Variable" />Open the variables</a
+        >
+      </div>
+    </div>
+    ${
+      files &&
+      html`<details class="fine-print">
+        <summary>The files of release ${release.number}</summary>
+        <${Files} key=${release.name} files=${files} />
+      </details>`
+    }
+  </div>`;
 }
 
 // Files shows one of several files at a time. Without write, they are read-only.

@@ -3,21 +3,22 @@ import { html, useEffect, useState } from '../lib.js';
 import { call, get, inProject } from '../api.js';
 import { usePolled } from '../watched.js';
 import { useLoaded } from '../loaded.js';
-import { Checkbox, Head, Icon, go } from '../ui.js';
+import { Checkbox, Head, Icon, go, projectInput, showError } from '../ui.js';
+import { create as createDatabase } from '../database-actions.js';
 import { ErrorText } from '../advice.js';
 import { Plan } from '../plan.js';
 import { drafts } from '../drafts.js';
 import { Variables, valuesOf, verbatim } from '../variables.js';
 import { mayChange, ownProject } from '../session.js';
-import { CurrentFiles, NewFile, editOf, isOutdated } from './deploy-files.js';
+import { CurrentFiles, DeployElsewhere, NewFile, editOf, isOutdated } from './deploy-files.js';
 import { currentReleases, pageOf } from './deploys.js';
 import { repositoryPath } from './repository.js';
 
 // sources has the requests for each kind of source. They get the form, the project's stored repository, and the files
-// of its current release. apply returns the ID of the deploy, if one has begun.
+// of its current release. obstacle says what the user must do first, and apply returns the ID of the deploy, if one has begun.
 const sources = {
   file: {
-    isReady: ({ form }) => form.text.trim() !== '',
+    obstacle: ({ form }) => !form.text.trim() && 'Paste a Compose file first, open one, or use the example.',
     body: ({ form }) => ({
       project: form.project,
       files: { 'compose.yaml': form.text },
@@ -28,7 +29,8 @@ const sources = {
     apply: async (body) => (await call('POST', '/deploys', body)).id,
   },
   current: {
-    isReady: ({ form, current }) => current && !current.read_only && !isOutdated(form, current),
+    obstacle: ({ form, current }) =>
+      isOutdated(form, current) && 'Continue with your version first, or discard your changes.',
     body: ({ form, current }) => ({
       files: editOf(form, current)?.files ?? current.files,
       variables: valuesOf(form.variables),
@@ -39,7 +41,6 @@ const sources = {
     apply: async (body, { current }) => (await call('POST', `/deploys/${current.release.id}/edit`, body)).id,
   },
   repository: {
-    isReady: () => true,
     body({ form, stored }) {
       const url = form.url.trim();
       const { interval, token, ca, ssh_key, host_key } = stored?.url === url ? stored : {}; // never for another server
@@ -84,10 +85,16 @@ export function Deploy() {
   if (!mayChange()) {
     content = html`<div class="note">You can view projects, but not deploy them.</div>`;
   } else if (repositories.value && deploys.value) {
-    const page = { project, from: query.get('from'), repositories: repositories.value, deploys: deploys.value };
+    const page = {
+      project,
+      from: query.get('from'),
+      set: query.get('set'),
+      repositories: repositories.value,
+      deploys: deploys.value,
+    };
     content = html`<${Form} key=${search} page=${page} />`;
   }
-  return html`<${Head} title="Deploy" crumb=${crumb} />${content}`;
+  return html`<${Head} title=${project ? 'Deploy' : 'New project'} crumb=${crumb} />${content}`;
 }
 
 const addressOf = ({ project }) => (project ? '/deploy?project=' + project : '/deploy');
@@ -115,7 +122,7 @@ function firstForm(page) {
     ...(!isDeployed && draft),
   };
   const isOffered = ['file', 'repository', hasRelease && 'current'].includes(page.from);
-  return isOffered ? { ...form, from: page.from } : form;
+  return { ...form, ...(isOffered && { from: page.from }), ...(page.set && { set: page.set }) };
 }
 
 function hintFor(variable) {
@@ -157,6 +164,9 @@ function Form({ page }) {
   const source = sources[form.from];
   const attempt = (description, work) => async (event) => {
     event.preventDefault();
+    const obstacle = source.obstacle?.(input);
+    if (obstacle) return setState((state) => ({ form: state.form, error: obstacle }));
+
     setActivity(description);
     await work().catch((err) => setState((state) => ({ form: state.form, error: err })));
     setActivity('');
@@ -172,10 +182,16 @@ function Form({ page }) {
     if (location.pathname === '/deploy') go(id ? pageOf(form.project, id) : `/projects/${form.project}/settings`);
   });
 
+  const choice = html`<${SourceChoice} page=${page} form=${form} change=${change} />`;
+  if (release && !current)
+    return html`${choice}
+      <p class="muted">${filesError || 'Loading…'}</p>`;
+  if (release && current.read_only) return html`${choice}<${DeployElsewhere} current=${current} change=${change} />`;
+
   const isPlanned = plan && !plan.error;
-  const isBlocked = activity !== '' || !source.isReady(input);
-  const problem = error || (plan?.error && { message: plan.error, remedies: plan.remedies }) || filesError;
-  return html`<${SourceChoice} form=${form} change=${change} hasRelease=${releases.length > 0} />
+  const isBlocked = activity !== '';
+  const problem = error || (plan?.error && { message: plan.error, remedies: plan.remedies });
+  return html`${choice}
     <form class="form deploy" onSubmit=${preview}>
       <div class="stack fit">
         <${Fields} ...${input} page=${page} change=${change} error=${plan?.error} />
@@ -183,7 +199,7 @@ function Form({ page }) {
           <fieldset>
             <legend>Variables</legend>
             <span class="hint">The plan adds the variables that the file uses. The project keeps their values.</span>
-            <${Variables} list=${form.variables} set=${(variables) => change({ variables })} />
+            <${Variables} project=${form.project} list=${form.variables} set=${(variables) => change({ variables })} />
           </fieldset>
         </section>
       </div>
@@ -204,16 +220,32 @@ function Form({ page }) {
     </form>`;
 }
 
-function SourceChoice({ form, change, hasRelease }) {
+function SourceChoice({ page, form, change }) {
+  const sets = releasesOf(page).map((d) => d.name);
+  const hasRelease = sets.length > 0;
+  const addDatabase = () =>
+    createDatabase(form.project, (project) => go('/projects/' + project), { isNew: !page.project }).catch(showError);
   const choice = (from, icon, label) =>
     html`<button type="button" aria-pressed=${form.from === from} onClick=${() => change({ from })}>
       <${Icon} name=${icon} />${label}
     </button>`;
   return html`<div class="row sources" role="group" aria-label="Source">
-    ${hasRelease && choice('current', 'Pencil', 'Current file')}
-    ${choice('file', 'FileCode', hasRelease ? 'New file' : 'Compose file')}
+    ${hasRelease && choice('current', 'Pencil', 'Current source')}
+    ${choice('file', 'FileCode', hasRelease ? 'New Compose file' : 'Compose file')}
     ${choice('repository', 'GitBranch', 'Repository')}
+    <a class="button" href=${'/create?project=' + encodeURIComponent(form.project)}><${Icon} name="Box" />Image</a>
+    <button type="button" onClick=${addDatabase}><${Icon} name="Database" />Database</button>
     ${!hasRelease && html`<a class="button" href="/catalog"><${Icon} name="Store" />Catalogue</a>`}
+    ${
+      form.from === 'current' &&
+      sets.length > 1 &&
+      html`<label class="field inline nowrap">
+        Set of apps
+        <select value=${form.set ?? sets[0]} onChange=${(e) => change({ set: e.target.value })}>
+          ${sets.map((name) => html`<option>${name}</option>`)}
+        </select>
+      </label>`
+    }
   </div>`;
 }
 
@@ -227,9 +259,7 @@ function Fields({ page, form, change, stored, current, error }) {
   const option = (key, label) =>
     html`<${Checkbox} f=${form} s=${(_, checked) => change({ [key]: checked })} name=${key} label=${label} />`;
   const url = form.url.trim();
-  const sets = releasesOf(page).map((d) => d.name);
-  const isCurrent = form.from === 'current';
-  const isEditing = isCurrent && current && !current.read_only;
+  const isEditing = form.from === 'current';
   const isReplacing = form.from === 'file' && page.deploys.some((d) => d.project === form.project);
 
   return html`<section class="card pad stack fit" aria-label="What to deploy">
@@ -237,28 +267,10 @@ function Fields({ page, form, change, stored, current, error }) {
       !page.project &&
       html`<label class="field">
         Project <span class="hint">A new or an existing one</span>
-        <input
-          required
-          pattern="[a-z0-9]([a-z0-9\\-]*[a-z0-9])?"
-          title="Lower-case letters, digits and -"
-          maxlength="63"
-          placeholder="shop"
-          ...${text('project')}
-        />
+        <input ...${projectInput} ...${text('project')} />
       </label>`
     }
-    ${
-      isCurrent &&
-      sets.length > 1 &&
-      html`<label class="field">
-        Set of apps
-        <select value=${form.set ?? sets[0]} onChange=${(e) => change({ set: e.target.value })}>
-          ${sets.map((name) => html`<option>${name}</option>`)}
-        </select>
-      </label>`
-    }
-    ${isCurrent && !current && html`<span class="muted">Loading…</span>`}
-    ${isCurrent && current && html`<${CurrentFiles} form=${form} change=${change} current=${current} error=${error} />`}
+    ${isEditing && html`<${CurrentFiles} form=${form} change=${change} current=${current} error=${error} />`}
     ${form.from === 'file' && html`<${NewFile} form=${form} change=${change} error=${error} />`}
     ${
       form.from === 'repository' &&

@@ -2,6 +2,7 @@
 import { html, useEffect, useLayoutEffect, useRef, useState } from '../lib.js';
 import { call, get } from '../api.js';
 import { whenVisible } from '../poll.js';
+import { useLoaded } from '../loaded.js';
 import { usePolled } from '../watched.js';
 import { Commit, Empty, Icon, Link, Section, Table, ask, go, useTick } from '../ui.js';
 import { draftPageOf } from '../drafts.js';
@@ -67,15 +68,22 @@ export function Deploys({ project, last }) {
   <//>`;
   if (last) return html`<${Section} title="Recent releases">${table}<//>`;
 
-  const canEdit = hasActions && current.length > 0;
-  const actions =
-    canEdit &&
-    html`<a class="button" href=${`/deploy?project=${project}&from=current`}
-      ><${Icon} name="Pencil" />Edit the file</a
-    >`;
+  const actions = hasActions && html`<${EditLink} project=${project} releases=${current} />`;
   return html`<${Section} title="Releases" sub="Each release succeeds or fails as a whole." actions=${actions}
     >${table}<//
   >`;
+}
+
+// EditLink leads to the editor, if that can change the files of one of a project's current releases.
+function EditLink({ project, releases }) {
+  const { value: editable } = useLoaded(async () => {
+    const all = await Promise.all(releases.map((d) => get(`${pathOf(d.id)}/files`)));
+    return releases.find((_, i) => !all[i].read_only);
+  }, [releases.map((d) => d.id).join()]);
+  if (!editable) return null;
+
+  const query = new URLSearchParams({ project, from: 'current', set: editable.name });
+  return html`<a class="button" href=${'/deploy?' + query}><${Icon} name="Pencil" />Edit the file</a>`;
 }
 
 function Row({ d, list, isCurrent, hasActions }) {
@@ -106,9 +114,13 @@ function originOf(d) {
 
 function Title({ d }) {
   const name = d.number ? `Release ${d.number}` : `Deploy ${d.id}`;
-  const commit = d.commit && html`<${Commit} hash=${d.commit} />`;
-  if (d.rollback_to) return [`${name}: back to release ${d.rollback_to} `, commit];
-  return [name, (commit || d.subject) && ': ', commit, commit && ' ', d.subject];
+  const hash = d.commit || d.checkout?.commit;
+  const commit = hash && html`<${Commit} hash=${hash} />`;
+  const modified = d.checkout?.modified && ' (with uncommitted changes)';
+  if (d.rollback_to) return [`${name}: back to release ${d.rollback_to} `, commit, modified];
+
+  const subject = d.checkout?.subject ?? d.subject;
+  return [name, (commit || subject) && ': ', commit, commit && ' ', subject, modified];
 }
 
 // useOutput returns { deploy, text, error }, and follows the deploy until it has ended, also across a failover.
@@ -149,7 +161,7 @@ const cancel = (d) =>
     action: 'Cancel the deploy',
     command: 'ltc release cancel ' + d.id,
     danger: true,
-    body: html`<p>Updates that have begun are rolled back.</p>`,
+    effect: 'The deploy stops, and the updates that have begun are rolled back.',
     run: async () => {
       await call('POST', `${pathOf(d.id)}/cancel`);
     },

@@ -147,6 +147,7 @@ function addDomain(services) {
     action: 'Add',
     form: { route: '', service: likeliest.name, redirect: false },
     command: (f) => `ltc domain add ${f.service} ${shell(f.route.trim() || 'HOST')}${f.redirect ? ' --redirect' : ''}`,
+    effect: 'The service keeps its other addresses, and later deploys keep this one.',
     body: (f, set) =>
       html`<${Field}
           f=${f}
@@ -171,8 +172,7 @@ function addDomain(services) {
           name="redirect"
           label="Redirect to the primary URL"
           hint="For example from www.example.com to example.com"
-        />
-        <p>The service keeps its other addresses, and later deploys keep this one.</p>`,
+        />`,
     run: async (f) => {
       await changeRoutes(f.service, { 'add-route': f.route, 'add-redirect': f.redirect ? f.route : '' }, warn);
       return `${f.route.trim()} ${f.redirect ? 'now redirects' : 'is now routed'} to ${shortName(f.service)}.`;
@@ -189,9 +189,9 @@ function changeRedirect(entry, done) {
     title: begins ? `Redirect ${route}?` : `Stop redirecting ${route}?`,
     action: begins ? 'Redirect' : 'Stop redirecting',
     command: `ltc domain add ${entry.app} ${shell(route)} --redirect${begins ? '' : '=false'}`,
-    body: begins
-      ? html`<p>Its visitors are sent to the primary URL of ${service}, with the same path.</p>`
-      : html`<p>${service} will answer at this address itself. Browsers may remember the redirect.</p>`,
+    effect: begins
+      ? `Its visitors are sent to the primary URL of ${service}, with the same path.`
+      : `${service} will answer at this address itself, though browsers may remember the redirect.`,
     run: async () => {
       await changeRoutes(entry.app, { [begins ? 'add-redirect' : 'remove-redirect']: route });
       done();
@@ -206,7 +206,7 @@ function removeDomain(service, route) {
     action: 'Remove',
     danger: true,
     command: `ltc domain remove ${service} ${shell(route)}`,
-    body: html`<p>${shortName(service)} will no longer answer at this address.</p>`,
+    effect: `${shortName(service)} will no longer answer at this address.`,
     run: async () => {
       await changeRoutes(service, { 'remove-route': route });
       return `${route} was removed.`;
@@ -241,6 +241,7 @@ function allow(project, done) {
     action: 'Allow',
     form: { domain: '' },
     command: (f) => `ltc project add-domain ${project} ${shell(f.domain.trim() || 'DOMAIN')}`,
+    effect: "The project's editors can then add host names in this domain.",
     body: (f, set) =>
       html`<${Field} f=${f} s=${set} name="domain" label="Domain" placeholder="example.com" required />`,
     run: async (f) => {
@@ -257,7 +258,7 @@ function withdraw(project, domain, done) {
     action: 'Withdraw',
     danger: true,
     command: `ltc project remove-domain ${project} ${domain}`,
-    body: html`<p>Editors can no longer add host names in this domain. Services keep their existing names.</p>`,
+    effect: 'Editors can no longer add host names in this domain; services keep their existing names.',
     run: async () => {
       await call('PATCH', `/projects/${project}`, { remove_domains: [domain] });
       done();

@@ -10,17 +10,17 @@ import { moment, shell } from '../format.js';
 const drillPath = (project) => `/projects/${project}/drill`;
 const drillCommand = (project) => 'ltc volume backups drill --project ' + project;
 
-export function Drills({ project, status, load }) {
+export function Drills({ project, status, hasBackup, load }) {
   const drill = status.drills?.find((d) => d.project === project) ?? { project };
   const hasSettings = !!(drill.cron || drill.check);
   const isLocked = hasSettings && !drill.project_owned && !isAdmin();
   const buttons = html`${
-      !isLocked &&
-      html`<button onClick=${() => edit(drill, load)}>
-        <${Icon} name="CalendarClock" />${hasSettings ? 'Change drills' : 'Schedule drills'}
-      </button>`
-    }
-    <button disabled=${drill.running} onClick=${() => run(project, load)}><${Icon} name="Play" />Run a drill</button>`;
+    !isLocked &&
+    html`<button onClick=${() => edit(drill, load)}>
+      <${Icon} name="CalendarClock" />${hasSettings ? 'Change drills' : 'Schedule drills'}
+    </button>`
+  }
+  ${hasBackup && html`<button disabled=${drill.running} onClick=${() => run(project, load)}><${Icon} name="Play" />Run a drill</button>`}`;
   const rows = [
     ['Result', html`<${Result} drill=${drill} />`],
     ['Last passed', drill.passed_at && `${moment(drill.passed_at)}, with the backup of ${moment(drill.backup_at)}`],
@@ -62,6 +62,10 @@ function edit({ project, cron, check }, done) {
     action: 'Save',
     form: { cron: cron ?? (check ? '' : '@weekly'), check: check ?? { app: appNames(project)[0] } },
     command: (f) => `${drillCommand(project)} --every ${shell(f.cron || 'off')} --check ${checkFlag(f)}`,
+    effect: (f) =>
+      !f.cron && !checkOf(f)
+        ? 'Drills only run on request, and the results of earlier ones are cleared.'
+        : `Each drill tries the newest backup in a fork; nothing changes in ${project}.`,
     body: (f, set) =>
       html`<${Schedule} f=${f} s=${set} name="cron" none="Only on request" />
         <fieldset class="field-group">
@@ -76,8 +80,7 @@ function edit({ project, cron, check }, done) {
             set=${(value) => set('check', value)}
             placeholder="./check-restore.sh"
           />
-        </fieldset>
-        ${!f.cron && !checkOf(f) && html`<span>This also clears the results of earlier drills.</span>`}`,
+        </fieldset>`,
     run: async (f) => {
       await call('PUT', drillPath(project), { cron: f.cron, check: checkOf(f) });
       done();
@@ -91,11 +94,9 @@ function run(project, done) {
     title: 'Run a restore drill',
     action: 'Run drill',
     command: drillCommand(project),
-    body: () =>
-      html`<p>
-        This restores the newest backup into a fork, waits until its apps are healthy, runs your check if you have one,
-        and removes the fork. Nothing changes in ${project}.
-      </p>`,
+    effect: `The newest backup is tried in a temporary fork; nothing changes in ${project}.`,
+    details:
+      "The drill waits until the fork's apps are healthy, runs your check if you have one, and removes the fork.",
     run: async (_, report) => {
       const { passed } = await runJob(drillPath(project), {}, 'passed', report);
       return `The backup of ${moment(passed.backup_at)} passed its drill.`;

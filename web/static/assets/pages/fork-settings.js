@@ -76,11 +76,12 @@ function edit(project, { variables = [], scrub = [], skip = [], allow = [], rehe
     action: 'Save',
     form: before,
     command: (f) => commandOf(project, f.variables, changeOf(f, before)),
+    effect: `These settings are for new forks; the apps and data of ${project} stay as they are.`,
     body: (f, set) =>
       html`<fieldset class="field-group">
           <legend>Variables that differ</legend>
           <span class="hint">Give forks test keys instead of the real ones.</span>
-          <${Variables} list=${f.variables} set=${(list) => set('variables', list)} />
+          <${Variables} project=${project} list=${f.variables} set=${(list) => set('variables', list)} />
         </fieldset>
         <${Scrub} project=${project} list=${f.scrub} set=${(list) => set('scrub', list)} />
         <label class="field">

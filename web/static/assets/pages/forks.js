@@ -1,9 +1,10 @@
 // A project's tab Forks, and the facts about a project that is a fork.
 import { html } from '../lib.js';
 import { projectPath } from '../api.js';
+import { useStore } from '../store.js';
 import { usePolled } from '../watched.js';
 import { Empty, Facts, Failure, Icon, Link, Section, Table, go } from '../ui.js';
-import { actionsColumn } from '../data-forms.js';
+import { actionsColumn, appNames } from '../data-forms.js';
 import {
   FORK_POLL_MS,
   ForkLogin,
@@ -50,9 +51,11 @@ function Lists({ project, settings, loadSettings }) {
   const [{ value: all, error }, load] = usePolled(`/forks?parent=${project}`, FORK_POLL_MS);
   const forks = all ?? [];
   const listed = forks.filter((f) => f.purpose !== 'preview');
-  const button =
-    mayChange() &&
-    html`<button onClick=${() => createFork(project)}><${Icon} name="GitFork" />Fork this project</button>`;
+  const isEmpty = useStore(2000).complete && appNames(project).length === 0;
+  const start = isEmpty
+    ? html`<a class="button" href=${'/deploy?project=' + project}>Deploy something to fork</a>`
+    : html`<button onClick=${() => createFork(project)}><${Icon} name="GitFork" />Fork this project</button>`;
+  const button = mayChange() && start;
   return html`<${Section} title="Forks" actions=${listed.length > 0 && button}>
       <${Failure} error=${error} />
       ${

@@ -32,9 +32,9 @@ const prune = (done) =>
     danger: true,
     form: { days: 30, own: false },
     command: (f) => `ltc image prune --unused ${f.days * 24}h${f.own ? ' --pushed' : ''}`,
+    effect: 'Unused images are deleted from all machines; those that apps run or can roll back to are kept.',
     body: (f, set) =>
-      html`<p>Deletes unused images on the brain and on cells. Images that apps run or can roll back to are kept.</p>
-        <label class="field">
+      html`<label class="field">
           Not used for (days)
           <input
             type="number"
@@ -99,15 +99,10 @@ const toggle = (f, done) =>
     danger: f.enabled,
     form: {},
     command: () => `ltc feature ${f.enabled ? 'disable' : 'enable'} ${f.name}`,
-    body: () =>
-      html`<p>
-        ${
-          f.enabled
-            ? 'Apps with images from other registries stop, and new ones are refused. ' +
-              'Bundled, pushed and built images keep running.'
-            : 'Apps that were stopped because of their image run again.'
-        }
-      </p>`,
+    effect: f.enabled
+      ? 'Apps with images from other registries stop, and new ones are refused.'
+      : 'Apps that were stopped because of their image run again.',
+    details: f.enabled && 'Bundled, pushed and built images keep running.',
     run: async () => {
       await call('PUT', `/features/${encodeURIComponent(f.name)}`, { enabled: !f.enabled });
       done();

@@ -23,7 +23,7 @@ const cancel = (o, done) =>
     action: 'Stop and undo',
     danger: true,
     command: `ltc operation cancel ${o.id}`,
-    body: html`<p>It stops, and undoes what it can. The list then says what it has left.</p>`,
+    effect: 'It stops, and undoes what it can; the list then says what it has left.',
     run: async () => {
       await call('POST', `/operations/${o.id}/cancel`);
       done();

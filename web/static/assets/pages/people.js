@@ -88,9 +88,8 @@ const invite = (rights, done) =>
     action: 'Invite',
     form: { name: '', ...rights },
     command: (f) => `ltc user invite ${f.name || 'NAME'} ${rightsFlags(f)}`,
-    body: (f, s) =>
-      html`<p>You get a link to send them, and they choose their own password.</p>
-        <${Name} f=${f} s=${s} /><${Rights} f=${f} s=${s} />`,
+    effect: 'You get a link to send them, and they choose their own password.',
+    body: (f, s) => html`<${Name} f=${f} s=${s} /><${Rights} f=${f} s=${s} />`,
     run: (f) => call('POST', '/invitations', { name: f.name.trim(), ...rightsOf(f) }).then(done),
   });
 
@@ -138,7 +137,7 @@ function Users() {
       title: `Invite ${u.name} again`,
       action: 'Invite',
       command: `ltc user invite ${u.name}`,
-      body: html`<p>The previous invitation stops working.</p>`,
+      effect: 'You get a new link, and the previous invitation stops working.',
       run: () => call('POST', '/invitations', { name: u.name }).then(showInvitation),
     });
   const add = () =>
@@ -147,6 +146,7 @@ function Users() {
       action: 'Add',
       form: { name: '', role: 'viewer', projects: '', password: '' },
       command: (f) => `ltc user add ${f.name || 'NAME'} ${rightsFlags(f)}${f.password ? ' --password-stdin' : ''}`,
+      effect: 'The user can log in at once, with the rights that you choose here.',
       body: (f, s) =>
         html`<${Name} f=${f} s=${s} />
           <${Rights} f=${f} s=${s} />
@@ -171,9 +171,8 @@ function Users() {
       action: 'Remove',
       danger: true,
       command: `ltc user remove ${u.name}`,
-      body: html`<p>${u.name} is logged out everywhere at once, and the token and password stop working.</p>
-        <${AffectedWork} name=${u.name} />
-        <p>Apps, volumes and backup plans stay.</p>`,
+      effect: `${u.name} loses all access at once; apps, volumes and backup plans stay.`,
+      body: html`<${AffectedWork} name=${u.name} />`,
       run: async () => {
         await call('DELETE', `/users/${u.name}`);
         load();
@@ -188,10 +187,8 @@ function Users() {
       command: (f) =>
         `ltc user update ${u.name} ${rightsFlags(f)}` +
         (f.role !== 'admin' && !split(f.projects).length ? " --project '*'" : ''),
-      body: (f, s) =>
-        html`<${Rights} f=${f} s=${s} />
-          <p>Any sessions that ${u.name} has open end immediately.</p>
-          <${AffectedWork} name=${u.name} rights=${rightsOf(f)} />`,
+      effect: `The new rights apply at once, and any sessions that ${u.name} has open end.`,
+      body: (f, s) => html`<${Rights} f=${f} s=${s} /> <${AffectedWork} name=${u.name} rights=${rightsOf(f)} />`,
       run: async (f) => {
         await call('PUT', `/users/${u.name}`, { rights: rightsOf(f) });
         load();
@@ -202,7 +199,7 @@ function Users() {
       title: `New token for ${u.name}`,
       action: 'Create',
       command: `ltc user token ${u.name}`,
-      body: html`<p>The old token stops working at once, and ${u.name} is logged out everywhere.</p>`,
+      effect: `The old token stops working at once, and ${u.name} is logged out everywhere.`,
       run: async () => {
         setToken(await call('PUT', `/users/${u.name}`, {}));
         load();

@@ -132,23 +132,15 @@ function editSettings({ project, repository, settings, load }) {
     form: { ...settings, isOn: true, branches: settings.branches?.join(' ') ?? '*' },
     command: (f) =>
       f.isOn ? enableCommand(project, words(f.branches)) + flagsOf(f) : 'ltc preview disable ' + project,
+    effect: (f) => {
+      if (!f.isOn) return 'Branches get no more previews, and the existing ones expire after 7 days.';
+      if (settings.branches && !f.data !== !settings.data)
+        return 'Existing previews lose their data at their next deploy, which creates them again.';
+      return `Each matching branch gets its own copy of the project; nothing changes in ${project}.`;
+    },
     body: (f, set) =>
-      html`${
-        settings.branches &&
-        html`<${Checkbox}
-          f=${f}
-          s=${set}
-          name="isOn"
-          label="Give branches previews"
-          hint="If you turn this off, the existing previews expire after 7 days."
-        />`
-      }
+      html`${settings.branches && html`<${Checkbox} f=${f} s=${set} name="isOn" label="Give branches previews" />`}
       ${f.isOn && html`<${SettingsFields} f=${f} s=${set} />`}
-      ${
-        settings.branches &&
-        !f.data !== !settings.data &&
-        html`<span>Existing previews lose their data at their next deploy, which creates them again.</span>`
-      }
       ${
         f.isOn &&
         !repository &&
@@ -205,12 +197,9 @@ function createFromRepository({ project, repository, settings, load }) {
     action: 'Create preview',
     form: { branch: '' },
     command: (f) => f.branch && enableCommand(project, patternsOf(f)),
-    body: (f, set) =>
-      html`<${BranchField} f=${f} s=${set} label="Branch" />
-        <p class="wrap">
-          Name a branch of ${repository.url} other than <code>${repository.branch}</code>. New commits update the
-          preview, and it is removed with its branch.
-        </p>`,
+    effect: `The branch gets its own copy of ${project}, which follows its commits, and is removed with it.`,
+    body: (f, set) => html`<${BranchField} f=${f} s=${set} label="Branch" />`,
+    details: `Name a branch of ${repository.url} other than ${repository.branch}.`,
     run: async (f) => {
       const branch = f.branch.trim();
       if (branch === repository.branch) throw new Error(`${project} itself runs ${branch}. Choose another branch.`);
@@ -232,12 +221,9 @@ function createFromFile({ project, settings, load }) {
     action: 'Create preview',
     form: { branch: '' },
     command: (f) => f.branch && `ltc preview deploy ${project} ${shell(f.branch.trim())}`,
-    body: (f, set) =>
-      html`<${BranchField} f=${f} s=${set} label="Branch, or any name" />
-        <p>
-          ${project} doesn't follow a repository, so in the next step you deploy a Compose file to the preview. It
-          starts ${settings.data ? 'with' : 'without'} the project's data and secrets, and expires after 7 days.
-        </p>`,
+    effect: `The preview starts ${settings.data ? 'with' : 'without'} the project's data and secrets, and expires after 7 days.`,
+    body: (f, set) => html`<${BranchField} f=${f} s=${set} label="Branch, or any name" />`,
+    details: `${project} doesn't follow a repository, so in the next step you deploy a Compose file to the preview.`,
     run: async (f, report) => {
       const { fork } = await call('PUT', previewsPath(project), { branch: f.branch.trim() });
       await awaitFork(fork, report);

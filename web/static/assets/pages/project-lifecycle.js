@@ -46,7 +46,8 @@ const stop = (project) =>
     action: 'Stop',
     danger: true,
     command: 'ltc project stop ' + project,
-    body: html`<p>Its services stop answering requests. Schedules that have their own image stay active.</p>`,
+    effect: 'Its services stop answering requests until you start them again; their data is kept.',
+    details: 'Schedules that have their own image stay active.',
     run: async () => {
       await complete(`/projects/${project}/stop`);
       return `${project} is stopped.`;
@@ -58,7 +59,7 @@ const start = (project) =>
     title: `Start ${project}?`,
     action: 'Start',
     command: 'ltc project start ' + project,
-    body: html`<p>Each service waits for its dependencies, so this can take a while.</p>`,
+    effect: 'Its services start with the data that they had, each after its dependencies.',
     run: async () => {
       await complete(`/projects/${project}/start`);
       return `Started ${project}.`;
@@ -85,14 +86,12 @@ function remove(project, { apps, tasks, schedules, repository, volumes = {} }) {
     danger: true,
     form: { name: '', deleteData: false },
     command: (form) => `ltc project remove ${project}${form.deleteData ? ' --volumes' : ''}`,
+    effect: (form) =>
+      form.deleteData
+        ? `${project} goes offline and its data is deleted, so that only a backup can bring it back.`
+        : `${project} goes offline and is removed; the data in its volumes is kept.`,
     body: (form, set) =>
-      html`<span class="wrap">
-          ${parts.length ? `This removes ${new Intl.ListFormat('en-GB').format(parts)}.` : 'Only volumes are left.'}
-          Variables, secrets, backups and forks stay.
-          ${repository && 'Previews of the repository expire, and their data is deleted then.'}
-        </span>
-        <${Field} f=${form} s=${set} name="name" label=${`Type ${project} to confirm`} required />
-        ${
+      html`<${Field} f=${form} s=${set} name="name" label=${`Type ${project} to confirm`} required /> ${
           volumeNames.length > 0 &&
           html`<${Checkbox}
             f=${form}
@@ -102,12 +101,13 @@ function remove(project, { apps, tasks, schedules, repository, volumes = {} }) {
             label=${'Also delete all data in ' + volumeNames.join(', ')}
           />`
         }
-        ${
-          volumeNames.length > 0 &&
-          !form.deleteData &&
-          html`<span class="hint">A new deploy gets its named volumes back, but not its anonymous ones.</span>`
-        }
-        ${form.deleteData && html`<div class="note bad">Only a backup can bring this data back.</div>`}`,
+        ${repository && html`<span>Previews of the repository expire, and their data is deleted then.</span>`}`,
+    details: (form) =>
+      html`<span class="wrap">
+        ${parts.length ? `This removes ${new Intl.ListFormat('en-GB').format(parts)}.` : 'Only volumes are left.'}
+        Variables, secrets, backups and forks stay.
+        ${volumeNames.length > 0 && !form.deleteData && 'A new deploy gets its named volumes back, but not its anonymous ones.'}
+      </span>`,
     run: async (form) => {
       if (form.name.trim() !== project)
         throw new Error(`The name doesn't match. Type ${project} to remove the project.`);

@@ -61,13 +61,13 @@ function change(project, repository, had, done) {
     action: 'Save',
     form: Object.fromEntries(had.map((p) => [p, true])),
     command: (form) => [...command('allow', added(form)), ...command('disallow', removed(form))].join('\n'),
+    effect: `Only grant these if you trust ${trusted}; existing apps keep what they already use.`,
     body: (form, set) =>
       html`<div class="stack tight">
-          ${Object.entries(descriptions).map(
-            ([p, text]) => html`<${Checkbox} f=${form} s=${set} name=${p} label=${text} />`,
-          )}
-        </div>
-        <span class="wrap">Only grant these if you trust ${trusted}. Existing apps keep what they already use.</span>`,
+        ${Object.entries(descriptions).map(
+          ([p, text]) => html`<${Checkbox} f=${form} s=${set} name=${p} label=${text} />`,
+        )}
+      </div>`,
     run: async (form) => {
       await call('PATCH', `/projects/${project}`, { allow: added(form), disallow: removed(form), repository });
       done();

@@ -41,6 +41,7 @@ function changeSleep(project, current, done) {
     action: 'Save',
     form: current,
     command: (f) => `ltc update --project ${project} --sleep-after ${shell(afterOf(f))} --sleep-mode ${shell(f.mode)}`,
+    effect: "Idle apps sleep until the next request, and their timers don't run meanwhile.",
     body: (f, set) =>
       html`<${Field}
           f=${f}
@@ -50,8 +51,7 @@ function changeSleep(project, current, done) {
           hint="Idle time, such as 10m or 2h"
           placeholder="never"
         />
-        <${Choice} f=${f} s=${set} name="mode" label="Mode" options=${Object.entries(modes)} />
-        <p>Timers inside a sleeping app don't run.</p>`,
+        <${Choice} f=${f} s=${set} name="mode" label="Mode" options=${Object.entries(modes)} />`,
     run: async (f) => {
       await call('PATCH', `/projects/${project}/sleep`, {
         after: f.after === current.after ? undefined : afterOf(f),

@@ -1,10 +1,10 @@
 // A project: its services, data, logs and deploys.
 import { html } from '../lib.js';
 import { inProject } from '../api.js';
-import { projectOf, shortName, sortedApps, useStore, upCount } from '../store.js';
+import { isJob, projectOf, shortName, sortedApps, useStore, upCount } from '../store.js';
 import { usePolled } from '../watched.js';
 import { AppState, Empty, Head, Link, Table, Tabs, summary } from '../ui.js';
-import { LastRelease, ProjectState, Protection } from '../project-summary.js';
+import { LastRelease, ProjectState, Protection, countApps } from '../project-summary.js';
 import { Graph } from '../graph.js';
 import { Log } from '../log.js';
 import { mayChange } from '../session.js';
@@ -16,6 +16,7 @@ import { Domains } from './domains.js';
 import { AboutFork, Forks } from './forks.js';
 import { ProjectMetrics } from './metrics.js';
 import { ProjectSettings } from './project-settings.js';
+import { ProjectSchedules } from './schedules.js';
 import { Secrets } from './secrets.js';
 import { ProjectVariables } from './variables.js';
 import { ProjectData } from './data.js';
@@ -46,7 +47,7 @@ export function Project({ name, tab = '', id }) {
       sub=${
         s.complete &&
         html`<${ProjectState} apps=${apps} failing=${project?.failing} />
-          ${`${count(apps.length, 'service')}, ${count(running, 'instance')} running`}`
+          ${`${countApps(apps)},  ${count(running, 'instance')} running`}`
       }
     >
       ${mayChange() && html`<a class="button primary" href=${'/deploy?project=' + name}>Deploy</a>`}
@@ -59,6 +60,7 @@ export function Project({ name, tab = '', id }) {
         <${AboutFork} key=${name} project=${name} />
         ${s.complete ? html`<${Services} apps=${apps} />` : html`<p class="muted">Loading…</p>`}
         <${Databases} project=${name} />
+        <${ProjectSchedules} project=${name} />
         <${Deploys} project=${name} last=${3} />`
     }
     ${tab === 'variables' && html`<${ProjectVariables} project=${name} /><${Secrets} project=${name} />`}
@@ -93,10 +95,15 @@ function dependencies({ spec }, apps) {
 }
 
 function Services({ apps }) {
-  if (!apps.length)
-    return html`<${Empty} icon="Boxes" title="No services"><p>Nothing is deployed in this project.</p><//>`;
-  const rows = apps.slice(0, MAX_LISTED).map((a) => [a, dependencies(a, apps)]),
+  // Databases and jobs have their own sections.
+  const services = apps.filter((a) => !a.spec.service_template && !isJob(a.spec));
+  if (!services.length)
+    return html`<${Empty} icon="Boxes" title="No services"><p>They appear here after a deploy.</p><//>`;
+
+  const rows = services.slice(0, MAX_LISTED).map((a) => [a, dependencies(a, apps)]),
     related = rows.some(([, needs]) => needs.size);
+  const drawn = apps.filter((a) => !isJob(a.spec));
+  const needsOf = (a) => [a.spec.name, [...dependencies(a, drawn).keys()]];
   const box = (name) => {
     const [kind, word] = summary(apps.find((a) => a.spec.name === name));
     return {
@@ -106,15 +113,11 @@ function Services({ apps }) {
     };
   };
   return html`<div class="stack fit">
-    ${
-      related &&
-      apps.length <= MAX_DRAWN &&
-      html`<${Graph} needs=${new Map(rows.map(([a, needs]) => [a.spec.name, [...needs.keys()]]))} box=${box} />`
-    }
+    ${related && apps.length <= MAX_DRAWN && html`<${Graph} needs=${new Map(drawn.map(needsOf))} box=${box} />`}
     <${Table} label="Services" columns=${['Service', 'State', 'Address', related && 'Depends on', 'Image']}>
       ${rows.map(([a, needs]) => html`<${Service} key=${a.spec.name} a=${a} needs=${related && needs} />`)}
     <//>
-    ${apps.length > MAX_LISTED && html`<p class="muted">The first ${MAX_LISTED} of ${apps.length}.</p>`}
+    ${services.length > MAX_LISTED && html`<p class="muted">The first ${MAX_LISTED} of ${services.length}.</p>`}
   </div>`;
 }
 

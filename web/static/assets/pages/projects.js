@@ -6,7 +6,7 @@ import { Empty, Failure, Head, Icon, Section } from '../ui.js';
 import { mayChange } from '../session.js';
 import { count } from '../format.js';
 import { Gauges } from '../gauges.js';
-import { Addresses, LastRelease, ProjectState, Protection, servicesByProject } from '../project-summary.js';
+import { Addresses, LastRelease, ProjectState, Protection, countApps, servicesByProject } from '../project-summary.js';
 import { OpenAlerts } from './alerts.js';
 
 const MAX_CARDS = 120;
@@ -86,7 +86,7 @@ function Card({ project, apps, forks }) {
     <${LastRelease} project=${project} />
     <${Protection} project=${project} />
     <footer>
-      <a href=${page}><${Icon} name="Boxes" /> ${count(apps.length, 'service')}</a>
+      <a href=${page}><${Icon} name="Boxes" /> ${countApps(apps)}</a>
       ${forks.slice(0, SHOWN_FORKS).map((f) => html`<a href=${'/projects/' + f.name}><${Icon} name="GitFork" /> ${f.name}</a>`)}
       ${forks.length > SHOWN_FORKS && html`<a href=${page + '/forks'}>and ${forks.length - SHOWN_FORKS} more</a>`}
     </footer>

@@ -81,9 +81,8 @@ function changeQuota(project, load) {
     action: 'Set',
     form: Object.fromEntries(fields.map((r) => [r.key, project.quota?.[r.key] ?? project[r.key] ?? ''])),
     command: (f) => `ltc project quota ${shell(project.name)}${flags(f)}`,
-    body: (f, set) =>
-      html`${fields.map((r) => field(f, set, r))}
-        <p>Lowering a quota doesn't stop running instances.</p>`,
+    effect: "The quota limits what the project adds from now on, and doesn't stop running instances.",
+    body: (f, set) => html`${fields.map((r) => field(f, set, r))}`,
     run: async (f) => {
       const quota = Object.fromEntries(fields.map((r) => [r.key, f[r.key] === '' ? noLimit : Number(f[r.key])]));
       await call('PATCH', `/projects/${encodeURIComponent(project.name)}`, { quota });
@@ -105,23 +104,20 @@ function changeDomains(project, load) {
     form: { domains: had.join(' ') },
     command: (f) =>
       [line('add-domain', added(f)), line('remove-domain', removed(f))].filter(Boolean).join(' && ') || 'ltc projects',
+    effect: "The project's editors can add routes for these domains and all names below them; existing routes stay.",
     body: (f, set) =>
       html`<label class="field">
-          Domains <span class="hint">Separated by spaces</span>
-          <input
-            name="domains"
-            autocapitalize="none"
-            autocomplete="off"
-            spellcheck=${false}
-            placeholder="example.com"
-            value=${f.domains}
-            onInput=${(e) => set('domains', e.target.value)}
-          />
-        </label>
-        <p>
-          The project's editors can add routes for these domains and all names below them. Removing a domain removes no
-          route.
-        </p>`,
+        Domains <span class="hint">Separated by spaces</span>
+        <input
+          name="domains"
+          autocapitalize="none"
+          autocomplete="off"
+          spellcheck=${false}
+          placeholder="example.com"
+          value=${f.domains}
+          onInput=${(e) => set('domains', e.target.value)}
+        />
+      </label>`,
     run: async (f) => {
       const change = { add_domains: added(f), remove_domains: removed(f) };
       await call('PATCH', `/projects/${encodeURIComponent(project.name)}`, change);

@@ -1,6 +1,7 @@
 // The differences between releases, and the way back to an earlier one.
 import { html, useState } from '../lib.js';
 import { call, get } from '../api.js';
+import { shortName } from '../store.js';
 import { useLoaded } from '../loaded.js';
 import { Checkbox, Failure, Icon, Section, ask, showError } from '../ui.js';
 import { FileChanges, Plan, changedFiles } from '../plan.js';
@@ -68,14 +69,30 @@ const dataFlags = ({ only }) => ' --restore-data' + (only ? ' --only ' + only.jo
 const dataLabel = ({ only }) =>
   only ? `Also roll back a part of the data: ${only.join(', ')}` : 'Also roll the data back';
 
+// effectOf says in a sentence what the plan of a rollback does to the site and its data.
+function effectOf({ project, number }, { steps = [] }, restoresData) {
+  const removed = steps.filter((step) => step.action === 'remove').map((step) => shortName(step.app));
+  const without = removed.length ? `, without ${new Intl.ListFormat('en-GB').format(removed)}` : '';
+  const data = restoresData ? 'and its data loses what was written since' : 'and its data stays as it is';
+  return `${project} goes back to release ${number}${without}, ${data}.`;
+}
+
+function RollbackDetails({ release, plan: { steps, warnings = [], data_warnings: shown = [] } }) {
+  const notes = [
+    ...warnings.filter((text) => !shown.includes(text)),
+    !steps && 'No service changes.',
+    release.by_hand ? 'Other apps stay as they are.' : 'Settings made by hand stay as they are.',
+  ];
+  return html`<${Plan}
+      plan=${{ steps }}
+    />${notes.map((text) => text && html`<div class="muted lines">${text}</div>`)}`;
+}
+
 // RollBack is a button that shows the plan for going back to a release. started is called with the new release.
 /** @param {Props<{ release: API.Release }>} props */
 export function RollBack({ release, list, started, quiet }) {
   const [busy, setBusy] = useState(false);
   const request = { project: release.project, release: release.number };
-  const stays = release.by_hand
-    ? 'Data and other apps stay as they are.'
-    : 'Data and settings made by hand stay as they are.';
   const confirm = ([plan, withData]) =>
     ask({
       title: `Roll ${release.project} back to release ${release.number}`,
@@ -84,12 +101,14 @@ export function RollBack({ release, list, started, quiet }) {
       command: (f) =>
         `ltc rollback --project ${release.project} ${release.number}${f.restoreData ? dataFlags(withData) : ''}`,
       danger: true,
+      effect: (f) => effectOf(release, f.restoreData ? withData : plan, f.restoreData),
+      isComplete: (f) => !(f.restoreData && withData.error),
       body: (f, set) =>
-        html`${!plan.steps && html`<span class="muted">No service changes.</span>`}
-          <div class="stack" aria-live="polite"><${Plan} plan=${f.restoreData ? withData : plan} /></div>
-          ${withData && html`<${Checkbox} f=${f} s=${set} name="restoreData" label=${dataLabel(withData)} />`}
-          <${Failure} error=${f.restoreData && withData.error} />
-          ${!f.restoreData && html`<span>${stays}</span>`}`,
+        withData &&
+        html`<${Checkbox} f=${f} s=${set} name="restoreData" label=${dataLabel(withData)} />
+          ${f.restoreData && withData.data_warnings && html`<div class="note" role="status">${withData.data_warnings.join(' ')}</div>`}
+          <${Failure} error=${f.restoreData && withData.error} />`,
+      details: (f) => html`<${RollbackDetails} release=${release} plan=${f.restoreData ? withData : plan} />`,
       run: async (f) =>
         started(
           await call('POST', '/deploys/rollback', { ...request, restore_data: f.restoreData, only: withData?.only }),

@@ -47,10 +47,8 @@ const stopFollowing = (r, done) =>
     action: 'Stop following',
     danger: true,
     command: `ltc repository remove ${r.project}`,
-    body: html`<p>
-      New commits are no longer deployed, and the repository's credentials are deleted. The services keep running, and
-      the project keeps its variables. Previews of the repository expire, and their data is deleted then.
-    </p>`,
+    effect: "The services keep running but get no new commits, and the repository's previews expire with their data.",
+    details: "The repository's credentials are deleted. The project keeps its variables.",
     run: async () => {
       await call('DELETE', repositoryPath(r.project));
       done();
@@ -65,10 +63,9 @@ const resetSettings = (r, done) =>
     action: 'Reset settings',
     danger: true,
     command: `ltc repository sync ${r.project} --reset`,
-    body: html`<p>
-      The newest commit is deployed again, and the services lose the domains and other settings that aren't in its
-      files. The remaining routes keep their passwords and allow lists.
-    </p>`,
+    effect:
+      "The newest commit is deployed again, and the services lose the domains and other settings that aren't in its files.",
+    details: 'The remaining routes keep their passwords and allow lists.',
     run: async () => {
       await call('POST', `${repositoryPath(r.project)}/sync?reset=true`);
       done();

@@ -1,19 +1,42 @@
 import { html } from '../lib.js';
-import { call } from '../api.js';
-import { AsList, Choice, Empty, Head, ask } from '../ui.js';
+import { call, inProject } from '../api.js';
+import { shortName } from '../store.js';
+import { AsList, Choice, Empty, Failure, Head, Icon, Section, Table, ask, go } from '../ui.js';
 import { fullName, mayChange } from '../session.js';
 import { moment, shell, shortDigests } from '../format.js';
-import { useWatched } from '../watched.js';
+import { usePolled, useWatched } from '../watched.js';
 
-const remove = (s) =>
+const ifRunning = {
+  allow: 'If the previous task is still running, both run at once.',
+  forbid: 'If the previous task is still running, no other one starts.',
+};
+
+const runNow = (s) =>
+  ask({
+    title: `Run ${s.name} now?`,
+    action: 'Run now',
+    command: `ltc schedule run ${s.name}`,
+    effect:
+      s.concurrency === 'replace'
+        ? 'The task runs once with real data, as it does on schedule, and cancels the previous one if that is still running.'
+        : 'The task runs once with real data, as it does on schedule.',
+    details: `The time of the next run stays. ${ifRunning[s.concurrency || 'allow'] ?? ''}`,
+    run: async () => {
+      const task = await call('POST', `/schedules/${encodeURIComponent(s.name)}/run`);
+      go('/tasks/' + task.name);
+    },
+  });
+
+const remove = (s, done) =>
   ask({
     title: `Remove schedule ${s.name}`,
     action: 'Remove',
     danger: true,
     command: `ltc schedule remove ${s.name}`,
-    body: html`<p>It starts no more tasks. Tasks it has started are kept.</p>`,
+    effect: 'It starts no more tasks; those that it has started are kept.',
     run: async () => {
       await call('DELETE', `/schedules/${encodeURIComponent(s.name)}`);
+      done?.();
       return `${s.name} was removed.`;
     },
   });
@@ -36,6 +59,7 @@ const add = () =>
       `ltc schedule add ${fullName(f.name.trim()) || 'NAME'} ${shell(f.cron)} ${f.image || 'IMAGE'} --time-zone ${f.zone}` +
       (f.concurrency === 'allow' ? '' : ' --concurrency ' + f.concurrency) +
       (f.command ? ' -- ' + f.command : ''),
+    effect: 'At each of these times, a new container runs the command once.',
     body: (f, set) =>
       html`<label class="field">
           Name
@@ -90,54 +114,60 @@ export function Schedules() {
         ${mayChange() && html`<button onClick=${add}>Schedule a task</button>`}
       <//>`}
     >
-      <div class="card scroll" tabindex="0" role="region" aria-label="Schedules">
-        <table>
-          <thead>
-            <tr>
-              <th>Schedule</th>
-              <th>When</th>
-              <th class="hide-s">Next</th>
-              <th class="hide-s">Image</th>
-              <th>Recent runs</th>
-              <th><span class="sr">Actions</span></th>
-            </tr>
-          </thead>
-          <tbody>
-            ${(list ?? []).map(
-              (s) =>
-                html`<tr key=${s.name}>
-                  <td><b>${s.name}</b></td>
-                  <td><code>${s.cron}</code> <span class="muted small">${s.zone || 'UTC'}</span></td>
-                  <td class="hide-s">${s.next_at ? moment(s.next_at) : 'never'}</td>
-                  <td class="hide-s">
-                    <code>${s.task.as ? 'as ' + s.task.as : shortDigests(s.task.spec.image)}</code>
-                    ${
-                      s.newer_image &&
-                      html`<div class="muted small">
-                        The tag has moved. Create the schedule again to run the newer image.
-                      </div>`
-                    }
-                  </td>
-                  <td>
-                    <span class="row">
-                      ${(s.history ?? []).slice(-8).map((h) => html`<${Run} h=${h} />`)}
-                      ${!s.history?.length && html`<span class="muted">none</span>`}
-                    </span>
-                  </td>
-                  <td class="right">
-                    ${
-                      mayChange() &&
-                      html`<button class="quiet danger" aria-label=${'Remove ' + s.name} onClick=${() => remove(s)}>
-                        Remove
-                      </button>`
-                    }
-                  </td>
-                </tr>`,
-            )}
-          </tbody>
-        </table>
-      </div>
+      <${ScheduleTable} list=${list} />
     <//>`;
+}
+
+// ProjectSchedules is a section with a project's schedules, if it has any.
+export function ProjectSchedules({ project }) {
+  const [{ value: list, error }, load] = usePolled(inProject('/schedules', project));
+  if (!list?.length) return html`<${Failure} error=${error} />`;
+  return html`<${Section} title="Schedules" sub="The project's cron jobs.">
+    <${ScheduleTable} list=${list} nameOf=${shortName} done=${load} />
+  <//>`;
+}
+
+function ScheduleTable({ list = [], nameOf = (name) => name, done }) {
+  const columns = ['Schedule', 'When', 'Recent runs', mayChange() && html`<span class="sr">Actions</span>`];
+  return html`<${Table} label="Schedules" columns=${columns}>
+    ${list.map((s) => html`<${Row} key=${s.name} s=${s} name=${nameOf(s.name)} done=${done} />`)}
+  <//>`;
+}
+
+/** @param {{ s: API.Schedule, name: string, done?: () => void }} props */
+function Row({ s, name, done }) {
+  // Only its Compose file can remove a job.
+  const removeButton =
+    !s.job &&
+    html`<button class="quiet danger" aria-label=${'Remove ' + s.name} onClick=${() => remove(s, done)}>
+      Remove
+    </button>`;
+  return html`<tr>
+    <td class="wrap">
+      ${s.job ? html`<a class="appname" href=${'/apps/' + s.job}>${name}</a>` : html`<b>${name}</b>`}
+      ${!s.job && html`<div class="reason">${s.task.as ? 'as ' + s.task.as : shortDigests(s.task.spec.image)}</div>`}
+      ${s.newer_image && html`<div class="reason">The tag has moved. Create the schedule again to run the newer image.</div>`}
+    </td>
+    <td>
+      <code class="nowrap">${s.cron}</code> <span class="muted small">${s.zone || 'UTC'}</span>
+      <div class="reason hide-s">Next: ${s.next_at ? moment(s.next_at) : 'never'}</div>
+    </td>
+    <td>
+      <span class="row">
+        ${(s.history ?? []).slice(-8).map((h) => html`<${Run} h=${h} />`)}
+        ${!s.history?.length && html`<span class="muted">none</span>`}
+      </span>
+    </td>
+    ${
+      mayChange() &&
+      html`<td class="right">
+        <button class="quiet nowrap" aria-label=${`Run now: ${s.name}`} onClick=${() => runNow(s)}>
+          <${Icon} name="Play" />Run now
+        </button>
+        ${removeButton}
+      </td>`
+    }
+  </tr>`;
 }
 
 function Run({ h }) {

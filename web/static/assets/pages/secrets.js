@@ -82,6 +82,7 @@ function add(project, done) {
     action: 'Add',
     form: { name: '', content: '' },
     command: (form) => 'ltc secret set ' + shell(fullName(form)),
+    effect: 'The secret is stored encrypted, and no service gets it until its Compose file names it.',
     body: (form, set) =>
       html`<${Field} f=${form} s=${set} name="name" label="Name" placeholder="api-key" required />
         <${Content} form=${form} set=${set} />`,
@@ -103,8 +104,8 @@ const change = ({ name }, done) =>
     action: 'Save',
     form: { content: '' },
     command: 'ltc secret set ' + shell(name),
-    body: (form, set) =>
-      html`<${Content} form=${form} set=${set} /><span>The services that use it get new containers.</span>`,
+    effect: 'The old content is replaced, and the services that use it get new containers.',
+    body: (form, set) => html`<${Content} form=${form} set=${set} />`,
     run: async (form) => {
       const { changed } = await call('PUT', pathOf(name), { content: base64(form.content) });
       done();
@@ -118,7 +119,7 @@ const remove = ({ name }, done) =>
     action: 'Remove',
     danger: true,
     command: 'ltc secret remove ' + shell(name),
-    body: html`<p>Its content is deleted. You can't undo this.</p>`,
+    effect: 'Its content is deleted permanently.',
     run: async () => {
       await call('DELETE', pathOf(name));
       done();

@@ -48,10 +48,10 @@ export function Snapshots({ project, volumes, load }) {
 
   const isReady = enabled.length > 0 && enabled.every((v) => v.image);
   const summary = groupsOf(volumes, stateOf).map((group) => `${stateOf(group[0])}: ${volumeNames(group)}.`);
-  const button = html`<button disabled=${!isReady} onClick=${() => take(enabled, setWarnings, load)}>
+  const button = html`<button onClick=${() => take(enabled, setWarnings, load)}>
     <${Icon} name="Camera" />Take a snapshot
   </button>`;
-  return html`<${Section} title="Snapshots" sub=${summary.join(' ')} actions=${mayChange() && button}>
+  return html`<${Section} title="Snapshots" sub=${summary.join(' ')} actions=${mayChange() && isReady && button}>
     <div class="stack tight fit">
       <${Warnings} list=${warnings} />
       ${
@@ -114,11 +114,7 @@ function take(volumes, warn, done) {
     title: 'Take a snapshot',
     action: 'Take snapshot',
     command: 'ltc volume snapshot ' + volumes.map(volumeName).join(' '),
-    body: () =>
-      html`<p>
-        The snapshot of ${volumeNames(volumes)} stays until you delete it.
-        ${others.length > 0 && 'The apps pause briefly, so that all volumes show the same moment.'}
-      </p>`,
+    effect: `The snapshot of ${volumeNames(volumes)} stays until you delete it${others.length ? ', and the apps pause briefly for it' : ''}.`,
     run: async () => {
       const set = await runJob(`${volumePath(first)}/snapshots`, { with: others.map((v) => v.id) }, 'volumes');
       warn(set.warnings ?? []);
@@ -137,15 +133,15 @@ function remove({ snapshot, volumes }, done) {
     danger: true,
     form: { typed: '' },
     command: `ltc volume snapshots remove ${volumes.map(volumeName).join(' ')} ${shell(snapshot.name)}`,
+    effect: `The snapshot is deleted from ${volumeNames(volumes)} and from any copies; the current data doesn't change.`,
     body: (f, set) =>
-      html`<p>It is deleted from ${volumeNames(volumes)}, and from any copies. The current data doesn't change.</p>
-        ${
-          isOnlyCopy &&
-          html`<div class="note">
-              This snapshot was ${kinds[snapshot.kind]}, so its newest data may exist nowhere else.
-            </div>
-            <${TypedConfirmation} f=${f} s=${set} text="delete" />`
-        }`,
+      html`${
+        isOnlyCopy &&
+        html`<div class="note">
+            This snapshot was ${kinds[snapshot.kind]}, so its newest data may exist nowhere else.
+          </div>
+          <${TypedConfirmation} f=${f} s=${set} text="delete" />`
+      }`,
     run: async (f) => {
       if (isOnlyCopy) checkTyped(f, 'delete');
       for (const volume of left) {

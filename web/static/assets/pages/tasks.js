@@ -38,7 +38,7 @@ const cancel = (t) =>
     action: 'Cancel task',
     danger: true,
     command: `ltc task cancel ${t.name}`,
-    body: html`<p>If it's running, it stops. It is not retried. Its log stays.</p>`,
+    effect: "The task stops and isn't retried; its log stays.",
     run: async () => {
       await call('POST', `${taskPath(t.name)}/cancel`);
       return `${t.name} is cancelled.`;
@@ -51,7 +51,7 @@ const remove = (t) =>
     action: 'Delete',
     danger: true,
     command: `ltc task remove ${t.name}`,
-    body: html`<p>If it's running, it stops. Its log and result are deleted.</p>`,
+    effect: "The task stops if it's running, and its log and result are deleted.",
     run: async () => {
       await call('DELETE', taskPath(t.name));
       go('/tasks');
@@ -70,9 +70,9 @@ const submit = () =>
       `ltc run ${f.image || 'IMAGE'} --name ${fullName(f.name.trim()) || 'NAME'}` +
       (f.memory ? ` -m ${f.memory}M` : '') +
       (f.command ? ' -- ' + f.command : ''),
+    effect: 'A new container runs once, and its log and result are kept for a day.',
     body: (f, set) =>
-      html`<p>A container that runs once. Its log and result are kept for a day.</p>
-        <label class="field">
+      html`<label class="field">
           Image
           <input
             required

@@ -33,7 +33,7 @@ export function ProjectVariables({ project }) {
     ${
       list?.length === 0 &&
       html`<${Empty} icon="Variable" title="No variables">
-        <p>To use a variable, write <code>${'${NAME}'}</code> in the Compose file.</p>
+        <p>Apps that are built from source get all of them. In a Compose file, write <code>${'${NAME}'}</code>.</p>
       <//>`
     }
     ${
@@ -85,8 +85,14 @@ function change(project, had, done) {
     command: (f) =>
       [...command('set', f, changed(f)), ...command('unset', f, removed(f).map(shell))].join('\n') ||
       `ltc env list --project ${project}`,
+    effect: (f) =>
+      f.deploy
+        ? 'The services that use a changed variable get new containers; the data in their volumes stays.'
+        : 'Nothing restarts, and the next deploy uses the new variables.',
     body: (f, set) =>
-      html`<div class="stack tight"><${Variables} list=${f.list} set=${(list) => set('list', list)} /></div>
+      html`<div class="stack tight">
+          <${Variables} project=${project} list=${f.list} set=${(list) => set('list', list)} />
+        </div>
         <${Checkbox}
           f=${f}
           s=${set}

@@ -31,13 +31,9 @@ const remove = (v, done) =>
     danger: true,
     form: { typed: '' },
     command: `ltc volume remove ${v.id}`,
-    body: (f, set) =>
-      html`<p>
-          The volume and everything in it is deleted from ${v.cell}${v.bytes ? ` (${bytes(v.bytes)})` : ''}.
-          ${v.image && 'So are its snapshots and copies.'}
-          ${v.away && 'The cell is down and deletes it when it comes back.'} This can't be undone.
-        </p>
-        <${TypedConfirmation} f=${f} s=${set} text=${name(v)} />`,
+    effect: `The volume is deleted permanently from ${v.cell}, with everything in it${v.bytes ? ` (${bytes(v.bytes)})` : ''}${v.image ? ', its snapshots and its copies' : ''}.`,
+    body: (f, set) => html`<${TypedConfirmation} f=${f} s=${set} text=${name(v)} />`,
+    details: v.away && 'The cell is down, and deletes it when it comes back.',
     run: async (f) => {
       checkTyped(f, name(v));
       await call('DELETE', volumePath(v));
