@@ -13993,7 +13993,7 @@ components:
           description: the first line of the commit's message.
           type: string
         checkout:
-          description: of a release from a user's directory, which has no `commit`.
+          description: of a release from a user's directory, or with an earlier release's code.
           $ref: '#/components/schemas/Checkout'
         state: {$ref: '#/components/schemas/ReleaseState'}
         error:

@@ -1,6 +1,9 @@
 package app
 
-import "strings"
+import (
+	"cmp"
+	"strings"
+)
 
 // A Checkout is the commit that was checked out in the directory of a release. The user's machine reports it, so unlike Release.Commit,
 // it's only for people to read, and decides nothing. The zero value means that it's unknown.
@@ -19,10 +22,15 @@ func (c Checkout) Validate() error {
 	return nil
 }
 
-// String describes c for people, as in "1a2b3c4 Add a cart (with uncommitted changes)". It's empty for the zero value.
-func (c Checkout) String() string {
-	text := strings.TrimSpace(ShortCommit(c.Commit) + " " + c.Subject)
-	if c.Modified {
+// CodeCommit returns the commit of d's code, without a subject, for a release that uses the same code. It's zero if that is unknown.
+func (d Release) CodeCommit() Checkout {
+	return Checkout{Commit: cmp.Or(d.Commit, d.Checkout.Commit), Modified: d.Checkout.Modified}
+}
+
+// Title describes d for people, as in "1a2b3c4 Add a cart (with uncommitted changes)". It's empty without a commit and a subject.
+func (d Release) Title() string {
+	text := strings.TrimSpace(ShortCommit(d.CodeCommit().Commit) + " " + cmp.Or(d.Checkout.Subject, d.Subject))
+	if d.Checkout.Modified {
 		text += " (with uncommitted changes)"
 	}
 	return text

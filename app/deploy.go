@@ -30,7 +30,7 @@ type Release struct {
 	Commit     string `json:"commit,omitempty"`     // the full hash
 	Subject    string `json:"subject,omitempty"`    // the first line of the commit's message
 
-	Checkout Checkout `json:"checkout,omitzero"` // of a release from a user's directory, which has no Commit
+	Checkout Checkout `json:"checkout,omitzero"` // of a release from a user's directory, or with an earlier release's code
 
 	State     ReleaseState `json:"state"`
 	Error     string       `json:"error,omitempty"`     // why the deploy didn't succeed, with advice; may have several lines

@@ -1,7 +1,6 @@
 package apps
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -111,7 +110,7 @@ func releasesTable(all []app.Release) *cmdutil.Table {
 
 // describeRelease says in a few words what a release has deployed.
 func describeRelease(d app.Release) string {
-	text := cmp.Or(d.Checkout.String(), strings.TrimSpace(app.ShortCommit(d.Commit)+" "+d.Subject))
+	text := d.Title()
 	switch {
 	case d.RollbackTo != 0:
 		text = strings.TrimSuffix(fmt.Sprintf("back to %d: %s", d.RollbackTo, text), ": ")

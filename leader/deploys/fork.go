@@ -121,7 +121,7 @@ func (r *Runner) forkRelease(p app.Project, who app.Principal, parent Release) (
 		Commit:  parent.Commit,
 		Subject: fmt.Sprintf("forked from release %d of %s", parent.Number, parent.Project),
 	})}
-	rec.Checkout = parent.Checkout
+	rec.Checkout = parent.CodeCommit()
 	rec.State = app.ReleaseSucceeded
 	rec.EndedAt = rec.CreatedAt
 	for _, a := range parent.Resolved {

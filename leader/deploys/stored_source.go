@@ -58,6 +58,7 @@ func variablesRequest(who app.Principal, release app.Release, change app.Variabl
 		UserID:    who.ID,
 		Trigger:   app.TriggerVariables,
 		Subject:   "change " + strings.Join(change.Names(), ", "),
+		Checkout:  release.CodeCommit(),
 		Variables: change,
 		Tar:       func(_ context.Context, w io.Writer) error { return tar.NewWriter(w).Close() },
 	}

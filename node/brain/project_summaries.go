@@ -1,7 +1,6 @@
 package brain
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -83,7 +82,7 @@ func newestReleases(deploys []app.Release) map[string]*api.ReleaseSummary {
 	for _, d := range deploys {
 		if newest[d.Project] == nil {
 			newest[d.Project] = &api.ReleaseSummary{ID: d.ID, Number: d.Number, State: d.State, User: d.User, CreatedAt: d.CreatedAt}
-			newest[d.Project].Commit = cmp.Or(d.Commit, d.Checkout.Commit)
+			newest[d.Project].Commit = d.CodeCommit().Commit
 		}
 	}
 	return newest

@@ -215,7 +215,7 @@ func (b *browser) editWikiDuringRollback(brain *host) {
 	b.click("Releases")
 	b.click("Roll back to release 2")
 	b.until("the plan is shown", `/create\s*db.wiki/.test(document.querySelector('dialog')?.textContent)`)
-	b.see("wiki goes back to release 2, and its data stays as it is.")
+	b.see("release 2 again, and its data stays as it is.")
 	b.review("rollback")
 	b.confirm()
 	b.awaitRelease(4)

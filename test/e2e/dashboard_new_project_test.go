@@ -32,8 +32,6 @@ func TestDashboardNewProjects(t *testing.T) {
 	d.mustHaveNoErrors()
 }
 
-const noDisabledButton = "!document.querySelector('main button:disabled')"
-
 func (d dataTour) startWithAnImage() {
 	d.open("/projects/blog/forks")
 	d.click("Deploy something to fork")
@@ -73,7 +71,7 @@ func (d dataTour) deployFromSource() {
 	d.see("Release 1 (" + commit + ")")
 	d.click("Deploy")
 	d.see("This release was built from source code")
-	d.until("no button is disabled", noDisabledButton)
+	d.until("no button is disabled", "!document.querySelector('main button:disabled')")
 	d.review("deploy-built")
 
 	command := eval[string](d.browser, "document.querySelector('main .cmd').textContent")
@@ -111,6 +109,7 @@ func (d dataTour) pasteVariables() {
 	d.review("pasted-variables")
 	d.confirm()
 	d.awaitRelease(3)
+	d.see("change HOST, KEY, PRICE, URL (with uncommitted changes)") // it has the code of release 2
 	if env := d.brain.status("site.site").App.Env; env["URL"] != "smtp://mail.example.com" || env["KEY"] != "one\ntwo" {
 		d.t.Errorf("the app has the variables %q", env)
 	}
@@ -140,8 +139,8 @@ func (d dataTour) runAJob() {
 func (d dataTour) rollBackToTheFirstCommit() {
 	d.click("Releases")
 	d.click("Roll back to release 1")
-	d.see("site goes back to release 1, and its data stays as it is.")
-	d.until("the dialog is short", "document.querySelector('dialog').innerText.length < 150")
+	d.see("release 1 again, and its data stays as it is.")
+	d.until("the dialog is short", "document.querySelector('dialog').innerText.length < 200")
 	d.review("rollback-built")
 	d.seeFolded("ltc rollback --project site 1")
 	d.review("rollback-built-details")

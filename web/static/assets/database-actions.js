@@ -22,7 +22,8 @@ export async function create(project, done, { isNew = false } = {}) {
     title: isNew ? 'Start a project with a database' : `Add a database to ${project}`,
     action: 'Create',
     form: { project, name: 'db', template: 'postgres', image: '' },
-    command: (f) => `ltc database create ${shell(inProject(f.name, f.project || 'PROJECT'))} ${f.template}${imageFlag(f)}`,
+    command: (f) =>
+      `ltc database create ${shell(inProject(f.name, f.project || 'PROJECT'))} ${f.template}${imageFlag(f)}`,
     effect: "The new database gets a volume and a generated password, and only its project's apps can reach it.",
     body: (f, set) =>
       html`${isNew && html`<${Field} f=${f} s=${set} name="project" label="Project" ...${projectInput} />`}

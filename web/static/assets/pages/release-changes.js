@@ -70,11 +70,12 @@ const dataLabel = ({ only }) =>
   only ? `Also roll back a part of the data: ${only.join(', ')}` : 'Also roll the data back';
 
 // effectOf says in a sentence what the plan of a rollback does to the site and its data.
-function effectOf({ project, number }, { steps = [] }, restoresData) {
+/** @param {API.Release} release @param {Partial<API.DeployPlan>} plan @param {boolean} restoresData */
+function effectOf({ number }, { steps = [] }, restoresData) {
   const removed = steps.filter((step) => step.action === 'remove').map((step) => shortName(step.app));
   const without = removed.length ? `, without ${new Intl.ListFormat('en-GB').format(removed)}` : '';
   const data = restoresData ? 'and its data loses what was written since' : 'and its data stays as it is';
-  return `${project} goes back to release ${number}${without}, ${data}.`;
+  return `The site runs the code and configuration of release ${number} again${without}, ${data}.`;
 }
 
 function RollbackDetails({ release, plan: { steps, warnings = [], data_warnings: shown = [] } }) {

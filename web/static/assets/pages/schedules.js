@@ -1,7 +1,7 @@
 import { html } from '../lib.js';
 import { call, inProject } from '../api.js';
 import { shortName } from '../store.js';
-import { AsList, Choice, Empty, Failure, Head, Icon, Section, Table, ask, go } from '../ui.js';
+import { AsList, Choice, Empty, Failure, Head, Section, Table, ask, go } from '../ui.js';
 import { fullName, mayChange } from '../session.js';
 import { moment, shell, shortDigests } from '../format.js';
 import { usePolled, useWatched } from '../watched.js';
@@ -128,7 +128,7 @@ export function ProjectSchedules({ project }) {
 }
 
 function ScheduleTable({ list = [], nameOf = (name) => name, done }) {
-  const columns = ['Schedule', 'When', 'Recent runs', mayChange() && html`<span class="sr">Actions</span>`];
+  const columns = ['Schedule', 'When', 'Runs', mayChange() && html`<span class="sr">Actions</span>`];
   return html`<${Table} label="Schedules" columns=${columns}>
     ${list.map((s) => html`<${Row} key=${s.name} s=${s} name=${nameOf(s.name)} done=${done} />`)}
   <//>`;
@@ -161,9 +161,7 @@ function Row({ s, name, done }) {
     ${
       mayChange() &&
       html`<td class="right">
-        <button class="quiet nowrap" aria-label=${`Run now: ${s.name}`} onClick=${() => runNow(s)}>
-          <${Icon} name="Play" />Run now
-        </button>
+        <button class="quiet nowrap" aria-label=${`Run now: ${s.name}`} onClick=${() => runNow(s)}>Run now</button>
         ${removeButton}
       </td>`
     }
