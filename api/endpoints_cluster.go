@@ -16,6 +16,14 @@ var (
 		Returns: "The session, with its token.",
 		Params:  []Param{param[string](InHeader, "X-Lattice", "Must be `1`. It protects against cross-site requests.")},
 	})
+	LogInWithPassword = declare[PasswordLogin, LoginToken]("users.logInWithPassword", "POST /session/token", Operation{
+		Role:    Anyone,
+		Scope:   WholeCluster,
+		Audit:   OwnEvent,
+		Status:  http.StatusCreated,
+		Summary: "Exchange a password for a token",
+		Returns: "A token with the user's rights. Only a user's latest 20 work.",
+	})
 	GetSession = declare[None, LoginSession]("users.getSession", "GET /session", Operation{
 		Role:    Viewers,
 		Scope:   NoProject,
@@ -26,7 +34,7 @@ var (
 	LogOut = declare[None, None]("users.logOut", "DELETE /session", Operation{
 		Role:    Viewers,
 		Scope:   NoProject,
-		Summary: "Log a browser out",
+		Summary: "End the caller's session, or revoke the token that they got for their password",
 		Returns: "The session has ended.",
 	})
 	CreateLoginLink = declare[None, LoginLink]("users.createLoginLink", "POST /session/link", Operation{

@@ -13,6 +13,9 @@ import (
 // the expected CA.
 var ErrUntrusted = errors.New("certificate not trusted")
 
+// ErrLoggedOut is the app.ErrUnauthorized for a request without a token.
+var ErrLoggedOut = app.Unauthorized("you're logged out")
+
 // ErrClock is returned when the server's certificate is signed by the expected CA, but isn't valid by the client's
 // clock. The error also matches app.ErrUnavailable, because correcting the clock solves the problem.
 var ErrClock = fmt.Errorf("wrong clock: %w", app.ErrUnavailable)

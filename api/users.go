@@ -62,7 +62,7 @@ type Invitation struct {
 // An Acceptance accepts an Invitation.
 type Acceptance struct {
 	Code     string `json:"code"`               // the invitation's
-	Password string `json:"password,omitempty"` // for the dashboard; empty: none yet
+	Password string `json:"password,omitempty"` // empty: none yet
 }
 
 // An AccountChange changes the caller's own password or token. It sets exactly one of Password and NewToken.
@@ -123,6 +123,17 @@ type LoginRequest struct {
 	Name     string `json:"name,omitempty"`     // user name, with Password
 	Password string `json:"password,omitempty"` // the user's password
 	Code     string `json:"code,omitempty"`     // from a login link
+}
+
+// A PasswordLogin asks for a LoginToken.
+type PasswordLogin struct {
+	Name     string `json:"name"`
+	Password string `json:"password"`
+}
+
+// A LoginToken works like a user's main token, until they log out with it, or their password or main token changes.
+type LoginToken struct {
+	Token string `json:"token"` // a secret, with the hash of the brain's CA
 }
 
 // A LoginSession is the session of a logged-in browser.

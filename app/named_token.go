@@ -22,6 +22,9 @@ type NamedToken struct {
 	ExpiresAt time.Time `json:"expires_at,omitzero"` // zero: never
 }
 
+// ErrUnknownToken is the ErrUnauthorized for a token that belongs to nobody.
+var ErrUnknownToken = Unauthorized("this cluster doesn't know your token, which may have been replaced or removed")
+
 // ErrTokenEnded is the ErrUnauthorized for a named token that is known, but no longer works.
 var ErrTokenEnded = Unauthorized("the token no longer works")
 

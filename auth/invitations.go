@@ -98,6 +98,7 @@ func (u *Users) Accept(code string, password Secret) (User, Secret, error) {
 		a.endInvitation()
 		a.Token = digest(secret)
 		a.Hash = nil
+		a.Logins = nil
 		u.setPassword(a, password)
 		return nil
 	})

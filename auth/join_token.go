@@ -149,7 +149,7 @@ func (st *state) findToken(secret string, now time.Time) (int, error) {
 		}
 	}
 	if found < 0 {
-		return 0, app.Unauthorized("the token is not known here")
+		return 0, app.ErrUnknownToken
 	}
 	return found, st.Tokens[found].checkUsable(now)
 }

@@ -62,6 +62,8 @@ type account struct {
 	Hash  []byte `json:"hash,omitempty"`  // the password's hash; nil if there is no password
 	Token []byte `json:"token,omitempty"` // SHA-256 of the token's secret
 
+	Logins [][]byte `json:"logins,omitempty"` // the same for the tokens from AddLogin, the oldest first
+
 	Invitation []byte    `json:"invitation,omitempty"` // SHA-256 of the unused invitation's secret
 	InvitedBy  app.Owner `json:"invited_by,omitzero"`
 }
@@ -173,7 +175,7 @@ func (u *Users) Remove(name string) error {
 	return u.removeTokensOf(name) // they are worthless by now
 }
 
-// SetPassword changes the password of a user, and ends their invitation.
+// SetPassword changes the password of a user, and ends their invitation and logins.
 func (u *Users) SetPassword(name string, password Secret) (User, error) {
 	if password == "" {
 		return User{}, app.Invalid("the password can't be empty")
@@ -183,6 +185,7 @@ func (u *Users) SetPassword(name string, password Secret) (User, error) {
 	}
 	return u.updateOne(name, func(a *account) error {
 		u.setPassword(a, password)
+		a.Logins = nil
 		a.endInvitation()
 		return nil
 	})
@@ -207,11 +210,12 @@ func (u *Users) SetRights(name string, role app.Role, projects []string) (User, 
 	})
 }
 
-// NewToken replaces the token of a user, and ends their invitation. The new token can't be retrieved later.
+// NewToken replaces the token of a user, and ends their invitation and logins. The new token can't be retrieved later.
 func (u *Users) NewToken(name string) (User, Secret, error) {
 	secret := newSecret()
 	user, err := u.updateOne(name, func(a *account) error {
 		a.Token = digest(secret)
+		a.Logins = nil
 		a.endInvitation()
 		return nil
 	})
@@ -241,12 +245,12 @@ func (u *Users) ByToken(token string) (User, error) {
 	hash := digest(secretOf(token))
 	found := User{}
 	for _, a := range u.accounts.Each {
-		if subtle.ConstantTimeCompare(hash, a.Token) == 1 {
+		if subtle.ConstantTimeCompare(hash, a.Token) == 1 || a.hasLogin(hash) {
 			found = a.user()
 		}
 	}
 	if found.Name == "" {
-		return User{}, app.Unauthorized("the token is not known here")
+		return User{}, app.ErrUnknownToken
 	}
 	return found, nil
 }

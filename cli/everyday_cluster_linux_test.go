@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"lattice/api/client"
 	"lattice/test/clustertest"
 	"lattice/test/tier"
 )
@@ -94,6 +95,35 @@ func TestRemovingAProjectKeepsItsData(t *testing.T) {
 	})
 }
 
+func TestLoggingInWithAPassword(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	admin := newUser(t, clustertest.NewWithCell(t))
+	admin.run("echo correct horse battery | ltc user add ann --role admin --password-stdin")
+	fingerprint := client.Fingerprint(admin.cluster.Ready.CA)
+	const login = "echo correct horse battery | ltc login ${URL#https://} -u ann --password-stdin"
+
+	ann := admin.onNewLaptop()
+	ann.play([]exchange{
+		{"!ltc login $URL -u ann --password secret", "--password-stdin"},
+		{"!" + login, "your password wasn't sent"},
+		{"!" + login + " --fingerprint " + strings.Repeat("0", 64), "doesn't have that fingerprint"},
+		{"!" + login + " --fingerprint " + fingerprint[:20], "64 hex digits"},
+	})
+	admin.play([]exchange{{"!ltc events --no-follow | grep 'logged in'", ""}})
+
+	ann.play([]exchange{
+		{"!echo wrong | ltc login $URL -u ann --password-stdin --fingerprint " + fingerprint, "the name or the password is wrong"},
+		{login + " --fingerprint " + fingerprint, "as ann (an admin"},
+		{"ltc target", fingerprint},
+		{"ltc user list; ltc token add ci", ""},
+		{"cp -r $LATTICE_CLI_HOME/.lattice $LATTICE_CLI_HOME/copy; ltc logout; mv $LATTICE_CLI_HOME/copy/* $LATTICE_CLI_HOME/.lattice", ""},
+		{"!ltc whoami", "doesn't know your token"},
+		{login, "Logged in"},
+		{"echo another long password | ltc user passwd --password-stdin; ltc whoami", "ann (an admin"},
+	})
+}
+
 func TestLoggingIn(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel()
@@ -108,9 +138,9 @@ func TestLoggingIn(t *testing.T) {
 	}
 
 	ann.play([]exchange{
-		{"!ltc login", "no target set"},
+		{"!ltc login", "aren't logged in"},
 		{"!ltc login lat1.a.b", "a token belongs in a file"},
-		{"!ltc login $URL --password-stdin", "needs an invitation"},
+		{"!ltc login $URL --password-stdin", "needs --user or an invitation"},
 		{"!ltc login $URL --token-file " + foreignToken, "isn't from this cluster"},
 		{"!echo short | ltc login $URL --password-stdin --invitation " + code, "password"},
 		{"ltc login $URL/#invite=" + code, "as ann (an editor of shop)"},
@@ -127,7 +157,7 @@ func TestLoggingIn(t *testing.T) {
 		{"!LATTICE_CLI_HOME=$LATTICE_CLI_HOME/ci ltc whoami", "token"},
 		{"!ltc cluster set --domain example.com", "ann isn't an admin"},
 		{"ltc logout", "Logged out"},
-		{"!ltc whoami", "token"},
+		{"!ltc whoami", "you're logged out"},
 	})
 	admin.play([]exchange{
 		{"ltc whoami", "admin at https://"},

@@ -3,8 +3,10 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/url"
+	"os"
 	"strconv"
 	"strings"
 
@@ -18,28 +20,33 @@ import (
 
 func newLogin(st *cmdutil.Streams) *cobra.Command {
 	var f targetFlags
-	var invitation string
+	var invitation, user, fingerprint string
 	var passwordStdin bool
 	cmd := &cobra.Command{
-		Use:   "login [URL]",
-		Short: "Log in to a cluster with a token or an invitation",
-		Long: `Log in to the cluster at URL, or to the current target. Other clusters that you have logged in to
-are kept, and 'target use' switches between them.
+		Use:   "login [HOST]",
+		Short: "Log in to a cluster",
+		Long: `Log in to the cluster at HOST, or to the current target, with a password, a token or an invitation.
+HOST can also be a URL, or an invitation's link. Other clusters that you have logged in to are kept,
+and 'target use' switches between them.
 
-A token is read from the terminal without echo, from standard input or from a file, but never from
-the command line, where other users could see it. An invitation works once: it is exchanged for
-your own token, and you can then choose a password for the dashboard. URL may be an invitation's link.`,
-		Example: st.Program + " login https://10.0.0.5:7443\n" + st.Program + " login https://10.0.0.5:7443 --invitation CODE\n" +
-			"pass show lattice | " + st.Program + " login --token-stdin",
-		Args: cmdutil.RangeArgs(0, 1, "a URL"),
+Passwords and tokens are never taken from the command line, where other users could see them. A password
+is only sent if this machine trusts the cluster's certificate, or you have confirmed its fingerprint.`,
+		Example: st.Program + " login lattice.example.com\n" + st.Program + " login 10.0.0.5 --invitation CODE\n" +
+			"pass show lattice | " + st.Program + " login --user ann --password-stdin",
+		Args: cmdutil.RangeArgs(0, 1, "HOST"),
 	}
 
 	f.registerToken(cmd)
+	cmd.Flags().StringVarP(&user, "user", "u", "", "log in with the password of the user `NAME`")
+	cmd.Flags().BoolVar(&passwordStdin, "password-stdin", false, "read your password, or with an invitation your new one, from standard input")
+	cmd.Flags().StringVar(&fingerprint, "fingerprint", "", "only send the password to the cluster with this `SHA256`, which 'target' shows")
 	cmd.Flags().StringVar(&invitation, "invitation", "", "accept the invitation with this `CODE`, which 'user invite' has printed")
-	cmd.Flags().BoolVar(&passwordStdin, "password-stdin", false, "with an invitation: read your new password from standard input")
+	cmdutil.AdviseOnFlags(cmd, "p password", "others can see a command line: leave the password out to be asked, or use --password-stdin")
+	cmdutil.AdviseOnFlags(cmd, "t token", "others can see a command line: leave the token out to be asked, or use --token-stdin")
+	cmdutil.AdviseOnFlags(cmd, "a api", "the address is an argument: 'ltc login HOST'")
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		if err := cmdutil.MutuallyExclusive(cmd, "token-file", "token-stdin", "invitation"); err != nil {
+		if err := cmdutil.MutuallyExclusive(cmd, "token-file", "token-stdin", "invitation", "user"); err != nil {
 			return err
 		}
 
@@ -49,19 +56,41 @@ your own token, and you can then choose a password for the dashboard. URL may be
 
 		address, inLink, _ := strings.Cut(strings.Join(args, ""), "#invite=")
 		invitation = cmp.Or(invitation, inLink)
-		if passwordStdin && invitation == "" {
-			return cmdutil.UsageError(cmd, "--password-stdin needs an invitation: passwords are for the dashboard, and ltc uses a token")
+		if passwordStdin && invitation == "" && user == "" {
+			return cmdutil.UsageError(cmd, "--password-stdin needs --user or an invitation")
+		}
+
+		hasToken := f.tokenStdin || f.tokenFile != "" || os.Getenv("LATTICE_TOKEN") != ""
+		if fingerprint != "" && user == "" && (hasToken || invitation != "") {
+			return cmdutil.UsageError(cmd, "--fingerprint is for a password: a token or an invitation identifies the cluster by itself")
 		}
 
 		l := login{st: st}
-		if err := l.chooseTarget(address); err != nil {
+		if err := l.chooseTarget(cmd.Context(), address); err != nil {
 			return err
 		}
 		if invitation != "" {
 			return l.accept(cmd.Context(), invitation, passwordStdin)
 		}
 
-		if l.target.Token, err = readToken(st, f, ""); err != nil {
+		var pasted string
+		if user == "" && !hasToken {
+			if !st.CanPrompt() {
+				return &cmdutil.Failure{
+					Code: cmdutil.ExitBadTarget,
+					Err:  errors.New("can't ask who you are without a terminal"),
+					Hint: "use --user NAME with --password-stdin, or --token-stdin",
+				}
+			}
+			if user = l.askForUser(); strings.HasPrefix(user, "lat1.") {
+				pasted, user = user, ""
+			}
+		}
+		if user != "" {
+			return l.withPassword(cmd.Context(), user, fingerprint, passwordStdin)
+		}
+
+		if l.target.Token, err = readToken(st, f, pasted); err != nil {
 			return err
 		}
 		if err := learnCA(cmd.Context(), &l.target, l.target.Token); err != nil {
@@ -81,7 +110,7 @@ type login struct {
 
 // chooseTarget picks the saved target with an address, or the current one, or else a new one. It never picks another cluster's,
 // whose token may be the only copy.
-func (l *login) chooseTarget(address string) error {
+func (l *login) chooseTarget(ctx context.Context, address string) error {
 	ts, err := cmdutil.LoadTargets()
 	if err != nil {
 		return err
@@ -92,12 +121,12 @@ func (l *login) chooseTarget(address string) error {
 		return cmdutil.ErrNoTarget
 	}
 
-	base, err := cmdutil.ParseTargetURL(cmp.Or(address, current.URL))
+	base, err := ts.FindBrain(ctx, cmp.Or(address, current.URL))
 	if err != nil {
 		return err
 	}
 
-	u, _ := url.Parse(base) // ParseTargetURL has parsed it
+	u, _ := url.Parse(base) // FindBrain has parsed it
 	names := []string{ts.Current, cmdutil.DefaultTarget}
 	for n := 1; ; n++ {
 		for _, name := range names {
@@ -218,13 +247,13 @@ func nameAndRights(who api.LoginSession) string {
 
 // offerPassword lets a new user choose a password. The login has succeeded whatever happens here.
 func (l *login) offerPassword(ctx context.Context) {
-	later := "'" + l.st.Program + " user passwd' sets a password for the dashboard."
+	later := "'" + l.st.Program + " user passwd' sets a password, for the dashboard and other machines."
 	if !l.st.CanPrompt() {
 		l.st.Info("%s", later)
 		return
 	}
 
-	l.st.Info("Choose a password for the dashboard, or press Enter twice to skip this.")
+	l.st.Info("Choose a password for the dashboard and other machines, or press Enter twice to skip this.")
 	password, err := l.st.PromptNewPassword("password")
 	var c *client.Client
 	if err == nil && password != "" {
@@ -247,10 +276,10 @@ func newLogout(st *cmdutil.Streams) *cobra.Command {
 	return &cobra.Command{
 		Use:     "logout",
 		Short:   "Log out of the current target",
-		Long:    "Delete the saved token of the current target. The token stays valid on the brain.",
+		Long:    "Delete the saved token of the current target. If you logged in with a password, the brain also revokes it.",
 		Example: st.Program + " logout",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
-		RunE: func(*cobra.Command, []string) error {
+		RunE: func(cmd *cobra.Command, _ []string) error {
 			ts, err := cmdutil.LoadTargets()
 			if err != nil {
 				return err
@@ -259,6 +288,10 @@ func newLogout(st *cmdutil.Streams) *cobra.Command {
 			t, ok := ts.Targets[ts.Current]
 			if !ok {
 				return cmdutil.ErrNoTarget
+			}
+
+			if err := revokeLogin(cmd.Context(), t); err != nil {
+				st.Info("The token is only deleted here, because the brain couldn't be told: %v", err)
 			}
 
 			t.Token = ""
@@ -271,6 +304,25 @@ func newLogout(st *cmdutil.Streams) *cobra.Command {
 			return nil
 		},
 	}
+}
+
+// revokeLogin tells the brain that the token of t is given up. One that has already stopped working is no error.
+func revokeLogin(ctx context.Context, t cmdutil.Target) error {
+	if t.Token == "" {
+		return nil
+	}
+	c, err := cmdutil.Dial(t)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+
+	ctx, cancel := context.WithTimeout(ctx, cmdutil.GreetingTimeout)
+	defer cancel()
+	if err := c.LogOut(ctx); !errors.Is(err, app.ErrUnauthorized) {
+		return err
+	}
+	return nil
 }
 
 func newWhoami(st *cmdutil.Streams) *cobra.Command {

@@ -72,7 +72,7 @@ var otherFlagNames = map[string]string{
 	"no-monitor": "no-check", "instance": "index", "nothing": "no-shell",
 
 	"memory": "memory-mb", "replicas": "instances", "env-add": "env", "env-rm": "unset-env", "port": "ports", "workdir": "working-dir",
-	"num": "lines", "expires": "ttl", "expires-in": "ttl", "expiry": "ttl",
+	"username": "user", "num": "lines", "expires": "ttl", "expires-in": "ttl", "expiry": "ttl",
 }
 
 // completeFlags gives cmd and all commands below it the flags' other names, and --yes wherever they ask, remove or roll back.

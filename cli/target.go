@@ -13,6 +13,7 @@ import (
 	"golang.org/x/term"
 
 	"lattice/api"
+	"lattice/api/client"
 	"lattice/app"
 	"lattice/cli/cmdutil"
 )
@@ -126,6 +127,9 @@ func showTarget(st *cmdutil.Streams, domain bool, as cmdutil.Format) error {
 
 	tab.Row("Token:", map[bool]string{true: "set", false: "none"}[t.Token != ""])
 	tab.Row("CA:", map[bool]string{true: "pinned", false: "the system's"}[t.CA != ""])
+	if t.CA != "" {
+		tab.Row("", client.Fingerprint(t.CA))
+	}
 	tab.Write(st.Out)
 	return nil
 }
@@ -139,7 +143,7 @@ func setTarget(cmd *cobra.Command, st *cmdutil.Streams, name, address string, f 
 	}
 
 	t := cmdutil.Target{}
-	if t.URL, err = cmdutil.ParseTargetURL(address); err != nil {
+	if t.URL, err = ts.FindBrain(cmd.Context(), address); err != nil {
 		return err
 	}
 	if old := ts.Targets[name]; old.URL == t.URL {

@@ -50,7 +50,7 @@ func newVersion(st *cmdutil.Streams) *cobra.Command {
 		case err == nil:
 			warnSkew(st, v.Server)
 		case errors.Is(err, cmdutil.ErrNoTarget): // the client's version is still useful
-			st.Info("No target set.")
+			st.Info("You aren't logged in to any cluster.")
 			return nil
 		}
 		return err

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"strings"
 
 	"lattice/api"
 	"lattice/app"
@@ -16,6 +17,18 @@ func (c *Client) Invite(ctx context.Context, r api.InvitationRequest) (api.Invit
 func (c *Client) AcceptInvitation(ctx context.Context, r api.Acceptance) (api.NewUser, error) {
 	return call(ctx, c, api.AcceptInvitation, r)
 }
+
+// LogInWithPassword returns a token for a user. The client needs no token. The error is ErrConflict if the brain is too old for that.
+func (c *Client) LogInWithPassword(ctx context.Context, r api.PasswordLogin) (api.LoginToken, error) {
+	given, err := call(ctx, c, api.LogInWithPassword, r)
+	if err != nil && strings.HasPrefix(err.Error(), "missing token") { // what 0.3.0 says to a path that it doesn't know
+		err = app.Conflict("the brain at %s is too old to take a password from ltc: use a token, or upgrade it", c.URL())
+	}
+	return given, err
+}
+
+// LogOut revokes the client's token if that is from LogInWithPassword. Other tokens stay valid.
+func (c *Client) LogOut(ctx context.Context) error { return send(ctx, c, api.LogOut, nil) }
 
 // ChangeAccount changes the password or the token of the client's own user.
 func (c *Client) ChangeAccount(ctx context.Context, r api.AccountChange) (api.NewUser, error) {

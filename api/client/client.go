@@ -5,6 +5,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -17,6 +18,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"lattice/api"
@@ -90,6 +92,7 @@ type Client struct {
 	net               netstack.Network
 	link              atomic.Pointer[link]
 	token             string
+	knowsCA           bool // by its certificate or its hash
 	fence             *Fence
 	http              *http.Client
 	timeout           time.Duration
@@ -124,6 +127,7 @@ func New(cfg Config) (*Client, error) {
 	c := &Client{net: cfg.Net, token: cfg.Token, fence: cfg.Fence, timeout: cfg.Timeout, streamIdleTimeout: cfg.StreamIdleTimeout}
 	c.link.Store(newLink(base))
 	c.home = base
+	c.knowsCA = cfg.CA != "" || cfg.CAHash != ""
 	c.onBrains = cfg.OnBrains
 	c.watchStreams = cfg.WatchStreams
 	c.brains.Store(&cfg.Brains)
@@ -152,12 +156,13 @@ func New(cfg Config) (*Client, error) {
 			IdleConnTimeout:     wire.MaxReportInterval + 5*time.Second, // no longer, because each costs the brain 40 KB
 			DisableCompression:  true,
 		}},
-		// The brain never redirects, and the token must not be sent to
-		// another host.
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		CheckRedirect: refuseRedirect,
 	}
 	return c, nil
 }
+
+// refuseRedirect keeps the token from being sent to another host. The brain never redirects.
+func refuseRedirect(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 
 // Close closes idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
@@ -304,7 +309,6 @@ func (c *Client) networkError(ctx context.Context, err error) error {
 		err = wrapped.Err // the message includes the URL already
 	}
 
-	var name *net.DNSError
 	var alert *net.OpError
 	var clock *clockError
 	var explained *api.Error
@@ -319,32 +323,55 @@ func (c *Client) networkError(ctx context.Context, err error) error {
 			Message: fmt.Sprintf("the brain at %s rejected the client certificate (%v)", c.URL(), alert.Err),
 			Kinds:   []error{app.ErrUnauthorized, err},
 		}
+	case isUntrusted(err) && !c.knowsCA:
+		return &api.Error{
+			Message: fmt.Sprintf("this machine doesn't trust the certificate of %s (%s)", c.URL(), rootCause(err)),
+			Kinds:   []error{api.ErrUntrusted, err},
+		}
 	case isUntrusted(err):
 		return &api.Error{
-			Message: fmt.Sprintf(
-				"the brain at %s has an unexpected certificate: either it was reinstalled, or someone is intercepting the connection (%v)",
-				c.URL(), err),
+			Message: fmt.Sprintf("the brain at %s has an unexpected certificate: either it was reinstalled, the address is another "+
+				"cluster's, or someone is intercepting the connection", c.URL()),
 			Kinds: []error{api.ErrUntrusted, err},
 		}
+	}
+	return &api.Error{Message: c.whyUnreachable(err), Kinds: []error{app.ErrUnavailable, err}}
+}
+
+// whyUnreachable says what a failed connection means for the user, and what to check.
+func (c *Client) whyUnreachable(err error) string {
+	_, isName := errors.AsType[*net.DNSError](err)
+	_, isNotTLS := errors.AsType[tls.RecordHeaderError](err)
+	isNetwork := errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH) || errors.Is(err, syscall.ETIMEDOUT)
+	cause := rootCause(err)
+
+	switch {
 	case len(c.Addresses()) > 1:
-		return &api.Error{
-			Kinds: []error{app.ErrUnavailable, err},
-			Message: fmt.Sprintf(
-				"can't reach the brains at %s: check that they are running (%v)", strings.Join(c.Addresses(), ", "), err),
-		}
-	case errors.As(err, &name):
-		return &api.Error{
-			Message: fmt.Sprintf("can't resolve the address of the brain at %s: check its name (%v)", c.URL(), err),
-			Kinds: []error{
-				app.ErrUnavailable, err,
-			},
-		}
+		return fmt.Sprintf("can't reach the brains at %s: check that they are running (%s)", strings.Join(c.Addresses(), ", "), cause)
+	case isName:
+		return fmt.Sprintf("can't resolve the address of the brain at %s: check its name, and your network (%s)", c.URL(), cause)
+	case isNotTLS, errors.Is(err, http.ErrSchemeMismatch):
+		return fmt.Sprintf("can't reach the brain at %s: something else answers at that port, so check the address", c.URL())
+	case isNetwork:
+		return fmt.Sprintf("can't reach the brain at %s: check your network, and that its machine is up (%s)", c.URL(), cause)
+	}
+	return fmt.Sprintf("can't reach the brain at %s: check that it is running (%s)", c.URL(), cause)
+}
+
+// rootCause returns the text of err without the operations and addresses that Go's packages put before it.
+func rootCause(err error) string {
+	if name, ok := errors.AsType[*net.DNSError](err); ok {
+		return name.Err
+	}
+	if unverified, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+		return strings.TrimPrefix(unverified.Err.Error(), "x509: ")
 	}
 
-	return &api.Error{
-		Message: fmt.Sprintf("can't reach the brain at %s: check that it is running (%v)", c.URL(), err),
-		Kinds:   []error{app.ErrUnavailable, err},
+	op, isOfSocket := errors.AsType[*net.OpError](err)
+	if !isOfSocket || op.Op == "proxyconnect" { // the user may not know that there is a proxy
+		return err.Error()
 	}
+	return cmp.Or(errors.Unwrap(op.Err), op.Err).Error()
 }
 
 // timeoutError is the cause of requests that exceed the timeout.

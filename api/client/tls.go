@@ -75,16 +75,22 @@ func verifyEither(t *tls.Config, cfg Config, roots func([]*x509.Certificate) []*
 			return err
 		}
 
-		opts := x509.VerifyOptions{DNSName: u.Hostname(), Intermediates: x509.NewCertPool()}
-		for _, cert := range chain[1:] {
-			opts.Intermediates.AddCert(cert)
-		}
-		if _, untrusted := chain[0].Verify(opts); untrusted != nil {
+		if !isTrustedBySystem(chain, u.Hostname()) {
 			return err
 		}
 		return nil
 	}
 	return nil
+}
+
+// isTrustedBySystem reports whether the system's CAs vouch for a chain, leaf first, as that of a host.
+func isTrustedBySystem(chain []*x509.Certificate, host string) bool {
+	opts := x509.VerifyOptions{DNSName: host, Intermediates: x509.NewCertPool()}
+	for _, cert := range chain[1:] {
+		opts.Intermediates.AddCert(cert)
+	}
+	_, err := chain[0].Verify(opts)
+	return err == nil
 }
 
 // parseCertificates returns the valid certificates in PEM text.

@@ -18,6 +18,10 @@ type Accounts interface {
 	Invited(code string) (app.Principal, error)
 	AcceptInvitation(api.Acceptance) (api.NewUser, error)
 
+	// AddLogin returns a new token for a user who has just given their password. EndLogin revokes such a token, and ignores others.
+	AddLogin(who app.Principal) (token string, err error)
+	EndLogin(who app.Principal, token string) error
+
 	NamedTokens() []app.NamedToken // of all users
 	AddNamedToken(user app.Principal, r api.NamedTokenRequest) (api.NewNamedToken, error)
 	RemoveNamedToken(ctx context.Context, t app.NamedToken) error

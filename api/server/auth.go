@@ -23,6 +23,8 @@ type Auth interface {
 	Cell(cert *x509.Certificate) (id string, in context.Context, err error)
 }
 
+const joinTokenRefusal = "join tokens only allow cells to join: use a user's token"
+
 // undeclared stands for a path that is no endpoint.
 var undeclared = &api.Operation{}
 
@@ -62,11 +64,11 @@ func (s *server) authorize(c *gin.Context) {
 	case token == "" && clientCertificate(c) != nil:
 		s.respondError(c, api.Errorf(api.ErrForbidden, "cells can't do this: use a user's token"))
 	case token == "":
-		s.respondError(c, app.Unauthorized("missing token: send the header Authorization: Bearer TOKEN"))
+		s.respondError(c, api.ErrLoggedOut)
 	case err != nil:
 		s.respondError(c, err)
 	default:
-		s.respondError(c, app.Unauthorized("the token is not known here"))
+		s.respondError(c, app.ErrUnknownToken)
 	}
 }
 
@@ -110,7 +112,7 @@ func (s *server) authorizeUser(c *gin.Context, who app.Principal, op *api.Operat
 	case want == api.OwnCell:
 		s.respondError(c, api.Errorf(api.ErrForbidden, "only cells can do this: a client certificate from joining the cluster is required"))
 	case who.Role == app.RoleJoin:
-		s.respondError(c, api.Errorf(api.ErrForbidden, "join tokens only allow cells to join: use a user's token"))
+		s.respondError(c, api.Errorf(api.ErrForbidden, joinTokenRefusal))
 	case who.Role == app.RoleViewer:
 		s.respondError(c, api.Errorf(api.ErrForbidden, "%s has read-only access: ask an admin to do this", who.Name))
 	case who.Role == app.RoleEditor:

@@ -30,16 +30,7 @@ func (s *server) login(c *gin.Context) {
 		return
 	}
 
-	who, err := s.loginLimiter.try(c.Request.Context(), c.Request.RemoteAddr, r, func() (app.Principal, error) {
-		who, err := s.authenticate(r)
-		if err != nil {
-			s.cfg.Log.Warn("login refused", "addr", c.Request.RemoteAddr, "reason", err)
-		}
-		if errors.Is(err, app.ErrUnauthorized) && r.Password != "" && s.cfg.OnWrongPassword != nil {
-			s.cfg.OnWrongPassword(r.Name, c.RemoteIP())
-		}
-		return who, err
-	})
+	who, err := s.tryLogin(c, r)
 	if err != nil {
 		s.respondError(c, err)
 		return
@@ -58,6 +49,39 @@ func (s *server) login(c *gin.Context) {
 	s.writeJSON(c, http.StatusOK, session)
 }
 
+// logInWithPassword gives ltc a token. Anyone can call it, so attempts are rate-limited.
+func (s *server) logInWithPassword(c *gin.Context, r api.PasswordLogin) (api.LoginToken, error) {
+	if new(http.CrossOriginProtection).Check(c.Request) != nil {
+		return api.LoginToken{}, errOtherSite
+	}
+
+	who, err := s.tryLogin(c, api.LoginRequest{Name: r.Name, Password: r.Password})
+	if err != nil {
+		return api.LoginToken{}, err
+	}
+	token, err := s.cfg.Users.AddLogin(who)
+	if err != nil {
+		return api.LoginToken{}, err
+	}
+
+	s.emit(app.Event{Kind: app.EventAudit + ".login", Actor: who.Name, Message: "logged in with ltc from " + c.Request.RemoteAddr})
+	return api.LoginToken{Token: token}, nil
+}
+
+// tryLogin is authenticate within the limits on guessing.
+func (s *server) tryLogin(c *gin.Context, r api.LoginRequest) (app.Principal, error) {
+	return s.loginLimiter.try(c.Request.Context(), c.Request.RemoteAddr, r, func() (app.Principal, error) {
+		who, err := s.authenticate(r)
+		if err != nil {
+			s.cfg.Log.Warn("login refused", "addr", c.Request.RemoteAddr, "reason", err)
+		}
+		if errors.Is(err, app.ErrUnauthorized) && r.Password != "" && s.cfg.OnWrongPassword != nil {
+			s.cfg.OnWrongPassword(r.Name, c.RemoteIP())
+		}
+		return who, err
+	})
+}
+
 // authenticate returns the user that r identifies.
 func (s *server) authenticate(r api.LoginRequest) (app.Principal, error) {
 	switch {
@@ -66,11 +90,11 @@ func (s *server) authenticate(r api.LoginRequest) (app.Principal, error) {
 	case r.Token != "":
 		who, err := s.callerByToken(r.Token)
 		if err == nil && !who.CanView() {
-			err = app.Unauthorized("join tokens only allow cells to join: use a user's token")
+			err = app.Unauthorized(joinTokenRefusal)
 		}
 		return who, err
 	case r.Name == "" || r.Password == "":
-		return app.Principal{}, app.Invalid("missing credentials: log in with a token, or with name and password")
+		return app.Principal{}, app.Invalid("log in with your name and password, or with a token")
 	case s.cfg.Users == nil:
 		return app.Principal{}, app.Unauthorized("wrong user name or password")
 	}
@@ -115,11 +139,15 @@ func (s *server) showSession(c *gin.Context) {
 }
 
 func (s *server) logout(c *gin.Context) {
+	var err error
 	if token := c.GetString(sessionTokenKey); token != "" {
-		if err := s.loginSessions.delete(token); err != nil {
-			s.respondError(c, err)
-			return
-		}
+		err = s.loginSessions.delete(token)
+	} else if who := callerOf(c); s.hasPassword(who) {
+		err = s.cfg.Users.EndLogin(who, bearerToken(c.GetHeader("Authorization")))
+	}
+	if err != nil {
+		s.respondError(c, err)
+		return
 	}
 	c.Status(http.StatusNoContent)
 }
@@ -169,10 +197,12 @@ func sessionToken(r *http.Request) string {
 	return ""
 }
 
+var errOtherSite = api.Errorf(api.ErrForbidden, "refused: the request comes from a page of another site")
+
 // checkSameSite rejects logins from the pages of other origins, which could use up the attempts of their visitors.
 func checkSameSite(r *http.Request) error {
 	if new(http.CrossOriginProtection).Check(r) != nil {
-		return api.Errorf(api.ErrForbidden, "refused: the request comes from a page of another site")
+		return errOtherSite
 	}
 	if r.Header.Get(csrfHeader) == "" {
 		return api.Errorf(api.ErrForbidden, "missing header: a login must have %s: 1", csrfHeader)

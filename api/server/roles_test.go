@@ -44,7 +44,7 @@ func TestEveryPathChecksRole(t *testing.T) {
 		"/log-cursors", "/membership", "/ring", "/certificate", "/sessions", "/sessions/:session", "/cells/:id/secrets/:secret"}
 	for _, r := range routes {
 		if r.Path == "/api/v1/ping" || r.Path == "/api/v1/openapi.yaml" || r.Method+" "+r.Path == "POST /api/v1/session" ||
-			r.Path == "/api/v1/invitations/accept" || r.Path == "/api/v1/cells/:id/late-renewal" ||
+			r.Path == api.LogInWithPassword.Pattern || r.Path == "/api/v1/invitations/accept" || r.Path == "/api/v1/cells/:id/late-renewal" ||
 			(r.Method == "POST" && r.Path == api.SendWebhook.Pattern) {
 			continue
 		}

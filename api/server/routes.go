@@ -106,6 +106,7 @@ func (s *server) routes() []route {
 		noBodies(api.RemoveUser, s.removeUser),
 		outOnly(api.DryRunRemoveUser, s.dryRunRemoveUser),
 		inOut(api.Invite, s.invite),
+		inOut(api.LogInWithPassword, s.logInWithPassword),
 		inOut(api.AcceptInvitation, s.acceptInvitation),
 		inOut(api.ChangeAccount, s.changeAccount),
 		outOnly(api.ListNamedTokens, s.listNamedTokens),

@@ -16,7 +16,7 @@ func (t Tokens) Role(token string) (app.Role, error) {
 	if role, ok := t[token]; ok {
 		return role, nil
 	}
-	return "", app.Unauthorized("the token is not known here")
+	return "", app.ErrUnknownToken
 }
 
 // Cell implements server.Auth.

@@ -173,6 +173,15 @@ func (d Directory) Login(name, password string) (app.Principal, error) {
 	return d.toCaller(user), err
 }
 
+func (d Directory) AddLogin(who app.Principal) (string, error) {
+	secret, err := d.users.AddLogin(who.Name, who.CredentialsSince)
+	return d.fullToken(secret), err
+}
+
+func (d Directory) EndLogin(who app.Principal, token string) error {
+	return d.users.EndLogin(who.Name, token)
+}
+
 func (d Directory) UserByToken(token string) (app.Principal, error) {
 	user, err := d.users.ByToken(token)
 	t, isNamed := d.users.TokenBySecret(token)

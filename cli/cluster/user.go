@@ -246,14 +246,30 @@ func newUserPasswd(st *cmdutil.Streams) *cobra.Command {
 			return err
 		}
 
-		u, _, err := changeCredentials(ctx, c, args, password)
+		u, own, err := changeCredentials(ctx, c, args, password)
 		if err != nil {
 			return userError(st, err)
 		}
 		st.Success(u.Name, "Password of %s changed.", u.Name)
-		return nil
+		if !own {
+			return nil
+		}
+		return stayLoggedIn(ctx, c, api.PasswordLogin{Name: u.Name, Password: password})
 	})
 	return cmd
+}
+
+// stayLoggedIn replaces the saved token if that has ended with the user's former password.
+func stayLoggedIn(ctx context.Context, c *client.Client, login api.PasswordLogin) error {
+	if _, err := c.Session(ctx); !errors.Is(err, app.ErrUnauthorized) || !cmdutil.HasSavedTarget() {
+		return nil
+	}
+
+	given, err := c.LogInWithPassword(ctx, login)
+	if err != nil {
+		return fmt.Errorf("log in with the new password: %w", err)
+	}
+	return cmdutil.ChangeSavedTarget(func(t *cmdutil.Target) { t.Token = given.Token })
 }
 
 // changeCredentials sets the password of the user in args or of the caller, or replaces their token if password is empty.

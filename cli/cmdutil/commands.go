@@ -67,7 +67,7 @@ func RemoveEach(st *Streams, items string, remove func(
 
 		for _, name := range names {
 			err := remove(c, cmd.Context(), name)
-			if errors.Is(err, app.ErrNotFound) {
+			if _, hasRemedies := errors.AsType[*app.RemedyError](err); errors.Is(err, app.ErrNotFound) && !hasRemedies {
 				list := cmd.Parent()
 				if i := slices.IndexFunc(list.Commands(), func(c *cobra.Command) bool { return c.Name() == "list" }); i >= 0 {
 					list = list.Commands()[i]

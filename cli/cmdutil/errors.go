@@ -16,6 +16,7 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/apply"
+	"lattice/internal/lazy"
 )
 
 // Exit codes of all commands.
@@ -86,6 +87,9 @@ func ExitCode(err error) int {
 	return ExitFailed
 }
 
+// missingApp matches the errors about an app that doesn't exist, or that the user can't see, as opposed to other things.
+var missingApp = lazy.Regexp(`(^|: )(app )?"[^"]*" not found`)
+
 // HintFor returns advice on err, besides its remedies, for users of the program called name, or "".
 func HintFor(err error, name string) string {
 	start := startHint(err)
@@ -96,20 +100,20 @@ func HintFor(err error, name string) string {
 	case len(remedies) > 0:
 		return ""
 	case errors.Is(err, ErrNoTarget):
-		return "set the brain to connect to: " + name + " login URL"
+		return "log in with '" + name + " login HOST', or start Lattice on this machine with 'sudo lattice up'"
 	case errors.Is(err, api.ErrUntrusted):
-		return "check the address, and log in with a current token of that cluster: " + name + " login URL"
+		return "check the address, and log in with a current token or invitation, or with --fingerprint: " + name + " login HOST"
 	case errors.Is(err, app.ErrForbidden), errors.Is(err, api.ErrClock): // the message says what to do
 		return ""
 	case errors.Is(err, app.ErrUnauthorized):
-		return "log in with a valid token: " + name + " login"
+		return "log in with '" + name + " login'"
 	case errors.Is(err, app.ErrNoLeader): // the message already includes advice
 		return ""
 	case start != "":
 		return start
 	case errors.Is(err, app.ErrUnavailable), errors.Is(err, context.DeadlineExceeded):
 		return "'" + name + " target' shows the current target"
-	case errors.Is(err, app.ErrNotFound):
+	case errors.Is(err, app.ErrNotFound) && missingApp().MatchString(err.Error()):
 		return "'" + name + " list' lists the apps"
 	case errors.Is(err, app.ErrExists):
 		return "change it with '" + name + " update APP', or delete it first with '" + name + " remove APP'"

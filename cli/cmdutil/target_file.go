@@ -260,7 +260,7 @@ func CurrentTarget() (Target, error) {
 }
 
 // ErrNoTarget is returned if no target has been set.
-var ErrNoTarget = errors.New("no target set")
+var ErrNoTarget = errors.New("you aren't logged in to any cluster")
 
 // maxSecretFile limits the size of a token or certificate file, in bytes.
 const maxSecretFile = 1 << 20
@@ -273,12 +273,12 @@ func ParseTargetURL(s string) (string, error) {
 	u, err := url.Parse(strings.TrimRight(s, "/"))
 	switch {
 	case err != nil || u.Hostname() == "":
-		return "", Fail(ExitSyntax, fmt.Errorf("invalid brain URL %q: it must look like https://10.0.0.5:7443", s))
+		return "", Fail(ExitSyntax, fmt.Errorf("%q isn't an address: it must look like lattice.example.com or 10.0.0.5:7443", s))
 	case u.Scheme != "https":
 		return "", Fail(ExitSyntax,
 			fmt.Errorf("the URL of a brain must start with https://, not %s://: otherwise the token would be sent unencrypted", u.Scheme))
 	case u.User != nil || u.RawQuery != "" || u.Fragment != "" || u.Path != "":
-		return "", Fail(ExitSyntax, fmt.Errorf("the URL of a brain must be just https://HOST:PORT; pass the token with --token-file"))
+		return "", Fail(ExitSyntax, fmt.Errorf("the URL of a brain must be just https://HOST:PORT, without a path or a user"))
 	}
 	return u.String(), nil
 }

@@ -323,5 +323,8 @@ func pushError(repo string, err error) error {
 	if e, ok := errors.AsType[*transport.Error](err); ok && e.StatusCode == http.StatusInsufficientStorage && len(e.Errors) > 0 {
 		return app.DiskFull("push %s: %s", repo, e.Errors[0].Message)
 	}
+	if e, ok := errors.AsType[*transport.Error](err); ok && e.StatusCode == http.StatusUnauthorized && len(e.Errors) > 0 {
+		return app.Forbidden("push %s: %s", repo, e.Errors[0].Message)
+	}
 	return fmt.Errorf("push %s: %w", repo, err)
 }

@@ -121,6 +121,51 @@ func testOwnPassword(t *testing.T) {
 	expectError(t, "the admin token", errorOf(c.ChangeAccount(ctx, change)), app.ErrInvalid)
 }
 
+func TestTokensForPasswords(t *testing.T) { clustertest.Virtual(t, testTokensForPasswords) }
+
+func testTokensForPasswords(t *testing.T) {
+	c := clustertest.New(t)
+	ctx := t.Context()
+	anyone := c.ClientWithToken("")
+	main := must(c.AddUser(ctx, api.UserRequest{Name: "ann", Role: "editor", Password: goodPassword}))(t).Token
+	newLogin := func() string {
+		return must(anyone.LogInWithPassword(ctx, api.PasswordLogin{Name: "ann", Password: goodPassword}))(t).Token
+	}
+	works := func(token string) bool { return errorOf(c.ClientWithToken(token).Apps(ctx)) == nil }
+
+	oldest, laptop, desktop := newLogin(), newLogin(), newLogin()
+	for range 18 {
+		newLogin()
+	}
+	must(0, c.ClientWithToken(laptop).LogOut(ctx))(t)
+	must(0, c.ClientWithToken(main).LogOut(ctx))(t)
+	c.Brain.Stop()
+	c.Brain.Start()
+	if works(oldest) || works(laptop) || !works(desktop) || !works(main) {
+		t.Errorf("oldest: %v, logged out: %v, other: %v, main: %v", works(oldest), works(laptop), works(desktop), works(main))
+	}
+
+	for what, change := range map[string]func(){
+		"a new password": func() { must(c.ChangeUser(ctx, "ann", api.UserChange{Password: goodPassword}))(t) },
+		"a new token":    func() { must(c.ChangeUser(ctx, "ann", api.UserChange{}))(t) },
+		"a reset": func() {
+			code := must(c.Invite(ctx, api.InvitationRequest{Name: "ann", Reset: true}))(t).Code
+			must(anyone.AcceptInvitation(ctx, api.Acceptance{Code: code, Password: goodPassword}))(t)
+		},
+	} {
+		token := newLogin()
+		if change(); works(token) {
+			t.Errorf("a login outlasts %s", what)
+		}
+	}
+
+	guess := api.PasswordLogin{Name: "ann", Password: "a wrong password"}
+	for range 10 {
+		expectError(t, "a guess", errorOf(anyone.LogInWithPassword(ctx, guess)), app.ErrUnauthorized)
+	}
+	expectError(t, "too many guesses", errorOf(anyone.LogInWithPassword(ctx, guess)), api.ErrTooManyRequests)
+}
+
 func TestNamedTokens(t *testing.T) { clustertest.Virtual(t, testNamedTokens) }
 
 func testNamedTokens(t *testing.T) {

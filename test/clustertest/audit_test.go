@@ -44,7 +44,7 @@ func (a *apiTour) watchAudit(who caller, req *http.Request, id string) (check fu
 
 	var actor string // its beginning
 	switch {
-	case op == api.LogIn.Operation || op == api.AcceptInvitation.Operation: // the body says who
+	case op == api.LogIn.Operation || op == api.LogInWithPassword.Operation || op == api.AcceptInvitation.Operation: // the body says who
 	case op == api.SendWebhook.Operation:
 		actor = "webhook of "
 	case op.Role == api.JoinTokens:

@@ -366,6 +366,7 @@ func (a *apiTour) users() {
 	accepted := a.as(caller{Client: a.c.Client}, 0, `POST /invitations/accept {"code": "`+invitation.Code+`"}`, "X-Lattice", "1")
 	bob := caller{a.c.Client, decoded[api.NewUser](a.t, accepted).Token}
 	a.as(bob, 0, `PUT /account {"password": "correct horse battery"}`)
+	a.as(caller{Client: a.c.Client}, 0, `POST /session/token {"name": "bob", "password": "correct horse battery"}`, "X-Lattice", "1")
 	token := decoded[api.NewNamedToken](a.t, a.as(bob, 0, `POST /named-tokens {"name": "ci", "projects": ["shop"], "ttl": "1h"}`))
 	a.as(bob, 0, `GET /named-tokens`)
 	a.as(bob, 0, `DELETE /named-tokens/`+token.ID)

@@ -26,6 +26,7 @@ anyone:
 	GET /ping
 	GET /openapi.yaml
 	POST /session
+	POST /session/token
 	POST /invitations/accept
 	POST /cells/:id/late-renewal
 admin editor viewer shop-editor shop-viewer:

@@ -40,7 +40,7 @@ func useDashboard(t *testing.T, inspect func(*browser)) {
 	b.see("Log in")
 	b.fill("input[type=password]", "a wrong token")
 	b.click("Log in")
-	b.see("The token is not known here")
+	b.see("This cluster doesn't know your token")
 	b.fill("input[type=password]", brain.token())
 	b.click("Log in")
 	b.see("Deploy your first app")

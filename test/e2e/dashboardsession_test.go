@@ -23,7 +23,7 @@ func (b *browser) sessionStaysPrivate(brain, laptop *host) {
 	b.visitOtherPort(brain, "https", brain.addr)
 
 	b.open("/api/v1/apps")
-	b.see("missing token")
+	b.see("logged out")
 	b.until("only the dashboard has the dashboard's origin", "origin === 'null'")
 
 	var link api.LoginLink

@@ -34,7 +34,7 @@ async function refusal(resp) {
   try {
     return new Refused(resp.status, (await resp.json()).error);
   } catch {
-    return new Refused(resp.status, { message: `The brain returned ${resp.status} ${resp.statusText}.` });
+    return new Refused(resp.status, { message: `Lattice didn't answer (HTTP ${resp.status}). Try again in a moment.` });
   }
 }
 
@@ -60,7 +60,7 @@ async function request(method, path, body, signal) {
   try {
     resp = await send(method, path, body, signal);
   } catch {
-    throw new Refused(0, { message: "Can't reach the brain. Is it running?" });
+    throw new Refused(0, { message: "Can't reach Lattice. Check your network, or try again in a moment." });
   }
   if (!resp.ok) {
     const err = await refusal(resp);

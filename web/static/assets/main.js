@@ -137,7 +137,7 @@ function Root() {
   useEffect(() => {
     whenLoggedOut(() => {
       disconnect();
-      set('You have been logged out.');
+      set("You're logged out. Log in again to go on.");
     });
     if (!invitation) start(set);
   }, []);
