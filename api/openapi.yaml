@@ -2202,7 +2202,7 @@ paths:
     delete:
       tags: [users]
       operationId: logOut
-      summary: Log a browser out
+      summary: End the caller's session, or revoke the token that they got for their password
       description: For viewers, editors and admins.
       x-role: viewer
       security:
@@ -2451,6 +2451,32 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Invitation'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /session/token:
+    post:
+      tags: [users]
+      operationId: logInWithPassword
+      summary: Exchange a password for a token
+      description: Needs no authentication.
+      x-role: public
+      security: []
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/PasswordLogin'}
+      responses:
+        "201":
+          description: A token with the user's rights. Only a user's latest 20 work.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/LoginToken'}
         "400": {$ref: '#/components/responses/BadRequest'}
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
@@ -7260,7 +7286,7 @@ components:
           description: the invitation's.
           type: string
         password:
-          description: 'for the dashboard; empty: none yet.'
+          description: 'empty: none yet.'
           type: string
     AccessRules:
       description: AccessRules apply to all HTTP routes of an app, including routes added later. The rules protect the content of the app's image, so they are part of the revision. The zero value has no rules.
@@ -12503,6 +12529,14 @@ components:
         password:
           description: the user has a password.
           type: boolean
+    LoginToken:
+      description: A LoginToken works like a user's main token, until they log out with it, or their password or main token changes.
+      type: object
+      required: [token]
+      properties:
+        token:
+          description: a secret, with the hash of the brain's CA.
+          type: string
     MachineLoss:
       description: A MachineLoss describes the consequences if a machine died now. An app with other instances is only listed, as APP/INDEX, if that instance wouldn't come back by itself.
       type: object
@@ -13072,6 +13106,16 @@ components:
           type: string
         project:
           description: '`project`, if set, limits the record to the rights of an editor of that project, because a deploy created the record or the user has left.'
+          type: string
+    PasswordLogin:
+      description: A PasswordLogin asks for a LoginToken.
+      type: object
+      properties:
+        name:
+          description: the user's name.
+          type: string
+        password:
+          description: the user's password.
           type: string
     PathSummary:
       description: A PathSummary describes an app's requests with one method and path pattern. Durations are in seconds, and leave out WebSockets. They are 0 if no request has one. Percentiles are up to 9% too high.

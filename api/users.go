@@ -127,8 +127,8 @@ type LoginRequest struct {
 
 // A PasswordLogin asks for a LoginToken.
 type PasswordLogin struct {
-	Name     string `json:"name"`
-	Password string `json:"password"`
+	Name     string `json:"name"`     // the user's name
+	Password string `json:"password"` // the user's password
 }
 
 // A LoginToken works like a user's main token, until they log out with it, or their password or main token changes.

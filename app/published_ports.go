@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 )
 
 // A Compose service normally sees the real addresses of clients. Where that is impossible, clients get addresses from
@@ -58,13 +59,17 @@ func (a App) PublishedPorts(index int) []PublishedPort {
 	return all
 }
 
+const sharedPortWarning = "it only gets the address of a client in X-Forwarded-For, and sees the router's private one"
+
+// IsSharedPortWarning reports whether a result of ClientAddressWarning is about a port that the app shares with the router.
+func IsSharedPortWarning(text string) bool { return strings.HasSuffix(text, sharedPortWarning) }
+
 // ClientAddressWarning says which clients of r don't arrive with their own address, or returns "". routers are the
 // cells on whose machines routers run, with "" for a brain without a cell. ipv6 says whether clients can reach any
 // router over IPv6.
 func (s *Status) ClientAddressWarning(r PortRoute, routers []string, ipv6 bool) string {
 	if _, shared := s.App.RouterPorts[r.ExternalPort]; shared && r.Protocol == TCP && !r.Passthrough {
-		return fmt.Sprintf("at port %d, it only gets the address of a client in X-Forwarded-For, and sees the router's private one",
-			r.ExternalPort)
+		return fmt.Sprintf("at port %d, %s", r.ExternalPort, sharedPortWarning)
 	}
 
 	for _, in := range s.Instances {

@@ -99,7 +99,7 @@ func TestEndedTokensAreRefusedWithReason(t *testing.T) {
 		}
 
 		time.Sleep(time.Minute)
-		for token, words := range map[string]string{short: "expired on", revoked: "was revoked on", once: "has no uses left", "x": "not known"} {
+		for token, words := range map[string]string{short: "expired on", revoked: "was revoked on", once: "has no uses left", "x": "your token"} {
 			_, err := c.Role(token)
 			refused(t, err, words)
 			_, err = c.join(token, "d")

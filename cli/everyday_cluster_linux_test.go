@@ -95,6 +95,32 @@ func TestRemovingAProjectKeepsItsData(t *testing.T) {
 	})
 }
 
+func TestHabitsFromOtherPlatforms(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	const inShop = "mkdir -p $LATTICE_CLI_HOME/shop; cd $LATTICE_CLI_HOME/shop; touch Dockerfile; "
+	newUser(t, clustertest.NewWithCell(t)).play([]exchange{
+		{"ltc create web.shop IMAGE; ltc create other IMAGE; cd /; ltc status -q", "other\nweb.shop\n"},
+		{inShop + `test "$(ltc status -q)" = web.shop`, ""},
+		{"cd /; ! ltc restart", "needs APP"},
+		{inShop + "ltc restart", "web.shop"},
+		{inShop + "ltc create worker IMAGE; ! ltc restart", "'ltc restart web.shop worker.shop'"},
+
+		{inShop + "ltc config:set COLOR=red -a web; ltc config -a web", "red"},
+		{"!ltc env worker.shop | grep red", ""},
+		{"ltc config:unset COLOR -a web.shop; ! ltc env web.shop | grep red", ""},
+		{"ltc config:set SIZE=1 -a shop --no-deploy; ltc config -a shop -q", "SIZE"},
+		{"!ltc config:set SIZE=1 -a nothing", "not found"},
+
+		{"!ltc db psql", "has no such database"},
+		{"ltc db create a.shop redis --image IMAGE --no-wait; ltc db create b.shop postgres --image IMAGE --no-wait", ""},
+		{"!ltc db shell --project shop", "a.shop or b.shop"},
+		{"!ltc db psql --project shop -- -c 'SELECT 1'", "b.shop"},
+		{"!ltc registry remove nothing", "'ltc registry list'"},
+		{"!ltc scale count 2", "'ltc scale APP 3'"},
+	})
+}
+
 func TestLoggingInWithAPassword(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel()
@@ -182,7 +208,6 @@ func TestWrongGuessesGetTheRightCommand(t *testing.T) {
 		{"!ltc scale web --replicas 2", "'ltc scale APP 3'"},
 		{"!ltc env unset web COLOR", "'ltc update APP --unset-env NAME'"},
 		{"!ltc env get web COLOR", "'ltc status APP --show-env'"},
-		{"!ltc status", "'ltc list' shows all apps"},
 		{"!ltc deploy web .", "--name NAME"},
 		{"!ltc jobs ls", "'ltc schedules'"},
 

@@ -115,16 +115,27 @@ var otherSpellings = []spelling{
 	{"backups", "volume backups"},
 	{"certs|cert", "domain"},
 	{"container|containers", "app"},
+	{"config set|add", "env set"},
+	{"config unset", "env unset"},
+	{"config list|ls", "env list"},
+	{"config -a|--app", "env list --app"},
 	{"context", "target"},
 	{"cron", "schedule"},
 	{"destroy", "remove"},
 	{"drains", "log-drain"},
+	{"env ?", "env list --app"},
+	{"env list|ls ?", "env list --app"},
 	{"history", "app revisions"},
 	{"inspect|info", "status"},
 	{"keys|key", "ssh-key"},
 	{"log", "logs"},
 	{"node|nodes|machine|machines", "cells"},
 	{"passwd", "user passwd"},
+	{"pg|postgres|redis $", "database list"},
+	{"pg|postgres|redis info|list $", "database list"},
+	{"pg|postgres psql|connect", "database psql"},
+	{"psql", "database psql"},
+	{"redis cli|connect", "database redis-cli"},
 	{"port|ports", "app routes"},
 	{"ps scale", "scale"},
 	{"ps restart", "restart"},
@@ -141,24 +152,25 @@ var otherSpellings = []spelling{
 	{"template|templates $", "catalog search"},
 	{"template|templates list|ls", "catalog search"},
 	{"template|templates|catalogue|catalogues", "catalog"},
+	{"variables|variable|vars --set", "env set"},
+	{"variables|variable|vars", "env"},
 	{"whoami", "user whoami"},
 	{"logout", "user logout"},
 	{"project fork|forks", "fork"},
 	{"preview|previews", "fork preview"},
 	{"fork …", "fork add"},
+	{"app ?", "status"},
 }
 
 // wrongGuesses are commands that don't exist, or would do something else than people expect. means is the advice.
 var wrongGuesses = []spelling{
 	{"access|members|invite", "'ltc user invite NAME --project PROJECT' gives somebody access, and 'ltc user list' shows who has it"},
+	{"database add heroku-postgresql", "'ltc database create db postgres' creates a database, and 'ltc database bind APP db' attaches it"},
+	{"database add heroku-redis", "'ltc database create cache redis' creates a database, and 'ltc database bind APP cache' attaches it"},
 	{"app rename", "apps can't be renamed: 'ltc domain add APP HOST' gives one another address"},
 	{"cell add|create|join", "'ltc cell token' prints a join token, and the command to run on the new machine"},
-	{"config set|unset|add|get|list|ls", variablesAdvice},
-	{"ltc config ?", variablesAdvice},
-	{"config|env -a|--app", variablesAdvice},
-	{"env ?", variablesAdvice},
-	{"env get|show", variablesAdvice},
-	{"env list|ls ?", variablesAdvice},
+	{"config|env get", valuesAdvice},
+	{"env show", valuesAdvice},
 	{"follow", "'ltc update APP --follow' keeps an app's image up to date, and 'ltc logs APP' follows its logs"},
 	{"git", "'ltc deploy' deploys a directory, and 'ltc ssh-key add FILE' prints the remote for git push"},
 	{"image pull", pullAdvice},
@@ -171,8 +183,9 @@ var wrongGuesses = []spelling{
 	{"ltc push $", pushAdvice},
 	{"ltc push NAME", pushAdvice},
 	{"ltc restore NAME", "'ltc volume restore VOLUME latest' restores a volume, and 'ltc brain restore FILE' the brain"},
-	{"pg|postgres|psql|mysql|mariadb|redis|valkey", "'ltc database create db postgres' creates a database, " +
-		"'ltc database shell db' opens it, and 'ltc database templates' lists the engines"},
+	{"maintenance", "there is no maintenance mode: 'ltc stop APP' takes an app offline, and 'ltc start APP' brings it back"},
+	{"pg backups", "'ltc volume backup db' backs up a database, 'ltc volume backups' lists the backups, and " +
+		"'ltc database dump db FILE' downloads a dump"},
 	{"port-forward|forward|proxy", "'ltc ssh APP -N -L 8080:localhost:80' forwards a local port to an instance"},
 	{"project add|create|new", "a project begins with its first app: 'ltc deploy --project NAME', or 'ltc create APP IMAGE --project NAME'"},
 	{"project add-user|invite", "'ltc user invite NAME --project PROJECT' invites a new user, and 'ltc user update NAME --project PROJECT' " +
@@ -184,16 +197,24 @@ var wrongGuesses = []spelling{
 		"'ltc volume backup db' backs up the volume"},
 	{"database|service logs|restart|stop|start", "a database is an app: use 'ltc logs db', 'ltc restart db', " +
 		"'ltc stop db' or 'ltc start db'"},
+	{"redeploy", "'ltc restart' starts the same version again, and 'ltc deploy' builds and deploys this directory"},
+	{"system df|prune", "'ltc images' and 'ltc volumes' show what takes up space, and 'ltc image prune' deletes unused images"},
 	{"silence", "'ltc alert silence' silences alerts"},
 	{"volume add|create|attach|mount", "a volume is created when an app mounts it: 'ltc update APP --volume NAME:/PATH'"},
 	{"webhook", "'ltc repository webhook' shows a repository's webhook, and 'ltc alert receiver add URL' sends alerts to one"},
 }
 
+// lastGuesses are wrongGuesses that only count if otherSpellings has no match.
+var lastGuesses = []spelling{
+	{"ltc config ?", "'ltc status APP --show-env' shows an app's variables, and 'ltc env set NAME=VALUE' sets a project's"},
+	{"pg|postgres|mysql|mariadb|redis|valkey", "'ltc database create db postgres' creates a database, " +
+		"'ltc database shell db' opens it, and 'ltc database templates' lists the engines"},
+}
+
 const (
-	variablesAdvice = "'ltc update APP -e NAME=VALUE' sets an app's variable, 'ltc update APP --unset-env NAME' removes it, and " +
-		"'ltc status APP --show-env' shows them; 'ltc env set NAME=VALUE' is for a whole project"
-	pullAdvice = "images are pulled when an app needs them, and 'ltc update APP --pull' gets a newer one"
-	pushAdvice = "'ltc deploy' deploys this directory, and 'ltc image push FILE' uploads an image"
+	valuesAdvice = "'ltc status APP --show-env' shows the values of an app's variables"
+	pullAdvice   = "images are pulled when an app needs them, and 'ltc update APP --pull' gets a newer one"
+	pushAdvice   = "'ltc deploy' deploys this directory, and 'ltc image push FILE' uploads an image"
 )
 
 // A commandLine is the arguments of the program, split where the command begins.
@@ -219,9 +240,8 @@ func (l commandLine) respell() ([]string, error) {
 	}
 
 	for range len(otherSpellings) { // so that a mistake in the table can't make this loop forever
-		if s, n := l.lookUp(wrongGuesses); n > 0 {
-			typed := errors.New(strconv.Quote(strings.Join(l.rest[:n], " ")) + " doesn't work like that in Lattice")
-			return nil, &cmdutil.Failure{Code: cmdutil.ExitFailed, Err: typed, Hint: s.means}
+		if err := l.refuse(wrongGuesses); err != nil {
+			return nil, err
 		}
 
 		s, n := l.lookUp(otherSpellings)
@@ -231,8 +251,33 @@ func (l commandLine) respell() ([]string, error) {
 		l.rest = slices.Concat(strings.Fields(s.means), l.rest[n:])
 	}
 
+	if err := l.refuse(lastGuesses); err != nil {
+		return nil, err
+	}
+
+	l.respellVariable()
 	l.respellFlags()
 	return slices.Concat(l.prefix, l.rest), nil
+}
+
+// refuse returns an error with the advice of the first guess that matches, if any does.
+func (l commandLine) refuse(guesses []spelling) error {
+	s, n := l.lookUp(guesses)
+	if n == 0 {
+		return nil
+	}
+	typed := errors.New(strconv.Quote(strings.Join(l.rest[:n], " ")) + " doesn't work like that in Lattice")
+	return &cmdutil.Failure{Code: cmdutil.ExitFailed, Err: typed, Hint: s.means}
+}
+
+// respellVariable rewrites cf's "set-env APP NAME VALUE" and "unset-env APP NAME".
+func (l *commandLine) respellVariable() {
+	switch words := l.rest; {
+	case words[0] == "set-env" && len(words) >= 4:
+		l.rest = slices.Concat([]string{"update", words[1], "--env=" + words[2] + "=" + words[3]}, words[4:])
+	case words[0] == "unset-env" && len(words) >= 3:
+		l.rest = slices.Concat([]string{"update", words[1], "--unset-env=" + words[2]}, words[3:])
+	}
 }
 
 func splitCommandLine(root *cobra.Command, args []string) commandLine {

@@ -27,7 +27,17 @@ func TestOtherSpellings(t *testing.T) {
 		"repositories":              "repository",
 		"backup brain.tar":          "brain backup brain.tar",
 		"compose ps":                "compose ps",
-		"config:set A=1 -a web":     "advice: 'ltc update APP -e NAME=VALUE'",
+		"config:set A=1 -a web":     "env set A=1 -a web",
+		"config -a web":             "env list --app web",
+		"config:get A -a web":       "advice: 'ltc status APP --show-env'",
+		"variables --set A=1":       "env set A=1",
+		"set-env web A b=c":         "update web --env=A=b=c",
+		"pg:psql -a web":            "database shell web",
+		"pg:info":                   "database list",
+		"pg:reset":                  "advice: 'ltc database create",
+		"pg:backups:capture":        "advice: 'ltc volume backup db'",
+		"app web":                   "status web",
+		"app logs":                  "logs",
 		"backup db":                 "advice: 'ltc volume backup APP'",
 		"backup shop/db":            "advice: 'ltc volume backup APP'",
 		"push":                      "advice: 'ltc deploy'",
@@ -52,7 +62,7 @@ func TestOtherSpellings(t *testing.T) {
 func TestEverySpellingMeansACommand(t *testing.T) {
 	root := documentedRoot()
 	for _, s := range otherSpellings {
-		args, err := respell(root, strings.Fields(s.means))
+		args, err := respell(root, strings.Fields(strings.TrimSuffix(s.means, " --app")))
 		if _, rest, _ := root.Find(args); err != nil || len(rest) > 0 {
 			t.Errorf("%q means %q, which isn't a command", s.typed, s.means)
 		}

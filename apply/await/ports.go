@@ -11,7 +11,7 @@ import (
 // PortWarnings names each wrong port of a service once, however many waits see it. The zero value is ready for concurrent use.
 type PortWarnings struct{ said sync.Map }
 
-// Update warns of what is new in s. If w is nil, it does nothing.
+// Update warns of what is new in s, and says what an update waits for. If w is nil, it does nothing.
 func (w *PortWarnings) Update(p apply.Progress, s app.Status) {
 	if w == nil {
 		return
@@ -19,6 +19,17 @@ func (w *PortWarnings) Update(p apply.Progress, s app.Status) {
 
 	for _, text := range WrongPorts(s) {
 		w.Warn(p, text)
+	}
+
+	for _, in := range CurrentContainers(s) {
+		isAwaited := in.Settling && (in.Cause == app.CauseStarting || in.Cause == app.CauseAtWork)
+		if !isAwaited || len(WrongPorts(s)) > 0 {
+			continue
+		}
+		text := fmt.Sprintf("The new version of %s is %s.", s.App.Name, in.Reason)
+		if _, said := w.said.LoadOrStore(text, true); !said {
+			p.Info("%s", text)
+		}
 	}
 }
 
@@ -29,10 +40,9 @@ func (w *PortWarnings) Warn(p apply.Progress, text string) {
 	}
 }
 
-// WrongPorts describes the ports for which the newest version of a service listens somewhere else, and what its update waits for.
+// WrongPorts describes the ports for which the newest version of a service listens somewhere else.
 func WrongPorts(s app.Status) (texts []string) {
 	for _, in := range CurrentContainers(s) {
-		before := len(texts)
 		for _, c := range in.ClosedPorts {
 			if !c.IsMisplaced() || len(s.App.Ports) == 0 {
 				continue
@@ -43,11 +53,6 @@ func WrongPorts(s app.Status) (texts []string) {
 				advice += ", or correct the port in the Compose file"
 			}
 			texts = append(texts, fmt.Sprintf("%s: %s; unless it's still starting, %s", s.App.Name, c, advice))
-		}
-
-		isAwaited := in.Settling && (in.Cause == app.CauseStarting || in.Cause == app.CauseAtWork)
-		if isAwaited && len(texts) == before {
-			texts = append(texts, fmt.Sprintf("the new version of %s is %s", s.App.Name, in.Reason))
 		}
 	}
 	return texts

@@ -21,8 +21,9 @@ import (
 // A localCell is a cell of the cluster on this machine, with a connection to its socket.
 type localCell struct {
 	app.Cell
-	conn  net.Conn
-	admin bool // the user is an admin of the cluster
+	conn   net.Conn
+	admin  bool // the user is an admin of the cluster
+	isOnly bool // the cluster has no other cell
 }
 
 const (
@@ -53,7 +54,7 @@ func findLocalCell(ctx context.Context, e *apply.Env) (*localCell, error) {
 				conn.Close()
 				return nil, fmt.Errorf("ask for your role: %w", err)
 			}
-			return &localCell{Cell: c.Cell, conn: conn, admin: user.Role == "admin"}, nil
+			return &localCell{Cell: c.Cell, conn: conn, admin: user.Role == "admin", isOnly: len(cells) == 1}, nil
 		}
 
 		silent := func(c api.CellStatus) bool { return c.State == app.CellAlive && c.HostStatus == nil }

@@ -445,6 +445,9 @@ func (b *binder) pin() {
 		}
 	}
 
+	if b.cell != nil && b.cell.isOnly { // there is nowhere else to go
+		return
+	}
 	for _, cell := range slices.Sorted(maps.Keys(names)) {
 		list := strings.Join(names[cell], ", ")
 		if len(names[cell]) == 1 {

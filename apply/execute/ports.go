@@ -81,7 +81,7 @@ func reportPortsOfStep(ctx context.Context, e *apply.Env, s *plan.Step) {
 	case s.Action != plan.Keep:
 		inspect.ReportPorts(ctx, e, s.Want)
 	case s.Want.Compose: // it may have moved, or a router may have joined
-		inspect.WarnOfClientAddresses(e, inspect.PortStatus(ctx, e, s.Want), app.IPv6Warning)
+		inspect.WarnOfClientAddresses(e, inspect.PortStatus(ctx, e, s.Want))
 	}
 }
 

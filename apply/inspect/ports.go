@@ -73,6 +73,9 @@ func ReportPorts(ctx context.Context, e *apply.Env, a app.App) {
 		default:
 			e.Progress.Info("%s is at %s, open to the network", a.Name, at)
 		}
+		if app.IsSharedPortWarning(r.Warning) {
+			e.Progress.Info("note: %s: %s", a.Name, r.Warning)
+		}
 	}
 	WarnOfClientAddresses(e, s)
 }
@@ -90,10 +93,12 @@ func PortStatus(ctx context.Context, e *apply.Env, a app.App) app.Status {
 	return s
 }
 
-// WarnOfClientAddresses reports each warning about the ports of an app once, except those that the user knows.
-func WarnOfClientAddresses(e *apply.Env, s app.Status, known ...string) {
+// WarnOfClientAddresses reports once for an app that it doesn't see the addresses of its clients, because of where it runs. What holds
+// for every app with such a port is no reason to warn, and the app's status shows it.
+func WarnOfClientAddresses(e *apply.Env, s app.Status) {
+	known := []string{"", app.IPv6Warning}
 	for _, r := range s.PortAddresses {
-		if r.Warning != "" && !slices.Contains(known, r.Warning) {
+		if !slices.Contains(known, r.Warning) && !app.IsSharedPortWarning(r.Warning) {
 			known = append(known, r.Warning)
 			e.Progress.Warn("%s: %s", s.App.Name, r.Warning)
 		}

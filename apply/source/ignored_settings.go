@@ -1,12 +1,17 @@
 package source
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"path/filepath"
+	"slices"
 	"strings"
 
+	"lattice/app"
 	"lattice/apply/localpath"
+	"lattice/internal/printable"
 )
 
 const (
@@ -40,8 +45,9 @@ var ignoredFiles = []struct{ file, advice string }{
 	{"railway.toml", "put its startCommand into a Procfile as web, and its preDeployCommand as release"},
 }
 
-// warnOfIgnoredSettings returns a warning for each of the ignoredFiles and ignoredSettings that a directory has.
-func warnOfIgnoredSettings(dir string) (warnings []string) {
+// warnOfIgnoredSettings returns a warning for each of the ignoredFiles and ignoredSettings that a directory has, unless the project
+// already has what that asks for.
+func warnOfIgnoredSettings(dir string, have app.ProjectVariables) (warnings []string) {
 	for _, f := range ignoredFiles {
 		if !localpath.IsMissing(filepath.Join(dir, f.file)) {
 			warnings = append(warnings, fmt.Sprintf("%s is ignored: %s", f.file, f.advice))
@@ -56,20 +62,104 @@ func warnOfIgnoredSettings(dir string) (warnings []string) {
 			_ = json.Unmarshal(file.Content, &value)
 			decoded[s.file] = value
 		}
-		if hasSetting(value, s.key) {
-			warnings = append(warnings, fmt.Sprintf("%s in %s is ignored: %s", s.key, s.file, s.advice))
+
+		setting := settingAt(value, s.key)
+		what := s.key
+		if unmet, canBeMet := unmetEntries[s.key]; canBeMet && isFilled(setting) {
+			names := unmet(setting, have)
+			if len(names) == 0 {
+				continue
+			}
+			what += fmt.Sprintf(" (%.200s)", printable.Line(strings.Join(names, ", ")))
+		}
+		if isFilled(setting) {
+			warnings = append(warnings, fmt.Sprintf("%s in %s is ignored: %s", what, s.file, s.advice))
 		}
 	}
 	return warnings
 }
 
-// hasSetting reports whether decoded JSON has a value at a key that isn't empty.
-func hasSetting(value any, key string) bool {
+// unmetEntries has, for some keys of app.json, the function that names the entries which a project lacks.
+var unmetEntries = map[string]func(setting any, have app.ProjectVariables) []string{
+	"addons": missingAddons, "env": missingVariables, "formation": scaledProcesses,
+}
+
+// addonVariables are the variables in which Heroku's databases appear, by the name of the add-on.
+var addonVariables = map[string]string{"heroku-postgresql": "DATABASE_URL", "heroku-redis": "REDIS_URL"}
+
+func missingAddons(setting any, have app.ProjectVariables) (names []string) {
+	addons, isList := setting.([]any)
+	if !isList {
+		addons = []any{setting}
+	}
+
+	for _, addon := range addons {
+		plan := cmp.Or(textAt(addon, "plan"), fmt.Sprint(addon))
+		name, _, _ := strings.Cut(plan, ":")
+		variable := addonVariables[name]
+		if as := textAt(addon, "as"); as != "" && variable != "" {
+			variable = as + "_URL"
+		}
+		if !hasVariable(have, variable) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+func missingVariables(setting any, have app.ProjectVariables) (names []string) {
+	env, isObject := setting.(map[string]any)
+	if !isObject {
+		return []string{"all"}
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(env)) {
+		isOptional := settingAt(env[name], "required") == false && textAt(env[name], "value")+textAt(env[name], "generator") == ""
+		if !isOptional && !hasVariable(have, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// scaledProcesses names the processes that are to have another number of instances than the one that each gets.
+func scaledProcesses(setting any, _ app.ProjectVariables) (names []string) {
+	formation, isObject := setting.(map[string]any)
+	if !isObject {
+		return []string{"all"}
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(formation)) {
+		if quantity := settingAt(formation[name], "quantity"); quantity != nil && quantity != 1.0 {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// hasVariable reports whether a project has a variable of its own, or from a database.
+func hasVariable(have app.ProjectVariables, name string) bool {
+	_, isOwn := have.Values[name]
+	return isOwn || slices.Contains(have.Bound.Of(slices.Collect(maps.Keys(have.Bound))), name)
+}
+
+// settingAt returns the value at a key of decoded JSON, or nil.
+func settingAt(value any, key string) any {
 	for part := range strings.SplitSeq(key, ".") {
 		fields, _ := value.(map[string]any)
 		value = fields[part]
 	}
+	return value
+}
 
+// textAt is settingAt for a string.
+func textAt(value any, key string) string {
+	text, _ := settingAt(value, key).(string)
+	return text
+}
+
+// isFilled reports whether a value of decoded JSON isn't empty.
+func isFilled(value any) bool {
 	switch v := value.(type) {
 	case map[string]any:
 		return len(v) > 0

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"lattice/app"
 	"lattice/app/buildpacks"
 	"lattice/apply/localpath"
 	"lattice/internal/lazy"
@@ -23,8 +24,9 @@ type Processes struct {
 	Notes    []string          // about commands that aren't run as written
 }
 
-// ReadProcesses reads the first of heroku.yml, Procfile and railway.json that has processes.
-func ReadProcesses(from Buildable) (Processes, error) {
+// ReadProcesses reads the first of heroku.yml, Procfile and railway.json that has processes. It doesn't warn of settings
+// for what the project already has.
+func ReadProcesses(from Buildable, have app.ProjectVariables) (Processes, error) {
 	parsers := []struct {
 		file  string
 		parse func(string) Processes
@@ -50,7 +52,7 @@ func ReadProcesses(from Buildable) (Processes, error) {
 		found.Warnings = append(found.Warnings, "the Procfile is ignored, as on Heroku, because heroku.yml has build.docker")
 	}
 
-	found.Warnings = append(found.Warnings, warnOfIgnoredSettings(from.Dir)...)
+	found.Warnings = append(found.Warnings, warnOfIgnoredSettings(from.Dir, have)...)
 
 	isGo := slices.Contains(LanguagesIn(from.Dir), buildpacks.LanguageGo)
 	found.relocate(func(program string) string {

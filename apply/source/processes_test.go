@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"lattice/app"
 	"lattice/internal/procfile"
 )
 
@@ -22,7 +23,7 @@ func readProcessesIn(t *testing.T, files map[string]string) Processes {
 		}
 	}
 
-	p, err := ReadProcesses(ReadBuildable(dir))
+	p, err := ReadProcesses(ReadBuildable(dir), app.ProjectVariables{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -64,6 +64,10 @@ func findDatabase(cmd *cobra.Command, name string) (db databaseTarget, err error
 	if errors.Is(err, app.ErrNotFound) && service.Name != "" && service.App == "" {
 		return db, app.Invalid("%s runs outside Lattice: use your own client with 'ltc service show %[1]s --show-credentials'", name)
 	}
+	if errors.Is(err, app.ErrNotFound) && service.Name == "" {
+		hint := "'" + cmd.Root().DisplayName() + " database list' lists the databases"
+		return db, &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: fmt.Errorf("database %q %w", name, app.ErrNotFound), Hint: hint}
+	}
 	if err != nil {
 		return db, err
 	}
@@ -87,24 +91,36 @@ func findDatabase(cmd *cobra.Command, name string) (db databaseTarget, err error
 func newDatabaseShell(st *cmdutil.Streams) *cobra.Command {
 	var tty ttyFlags
 	cmd := &cobra.Command{
-		Use:     "shell DATABASE|APP [-- ARGS…]",
-		Aliases: []string{"connect", "console"},
+		Use:     "shell [DATABASE|APP] [-- ARGS…]",
+		Aliases: []string{"connect", "console", "psql", "mysql", "redis-cli"},
 		Short:   "Open a database's command line",
 		Long: `Open psql, mariadb or redis-cli in a database, logged in as its administrator. ARGS go to that program.
+The default is the project's only database, and an app stands for the one that it is bound to.
 Like dump, import and tunnel, this also works for your own apps and Compose services with such an image.`,
 		Example: st.Program + " database shell db\n" + st.Program + " database shell db.shop -- -c 'SELECT count(*) FROM orders'",
-		Args:    cmdutil.RangeArgs(1, -1, "DATABASE"),
+		Args:    cobra.ArbitraryArgs,
 	}
 
 	tty.register(cmd)
 	databaseFlag(cmd)
-	return onDatabase(st, cmd, func(ctx context.Context, db databaseTarget, args []string) (err error) {
+	open := onDatabase(st, cmd, func(ctx context.Context, db databaseTarget, args []string) (err error) {
 		r := db.Shell(args...)
 		if r.TTY, err = tty.wanted(cmd, st); err != nil {
 			return err
 		}
 		return attach(ctx, st, db.execTarget, r)
-	})
+	}).RunE
+
+	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+		if len(args) == 0 || cmd.ArgsLenAtDash() == 0 {
+			args = slices.Insert(args, 0, "")
+		}
+		if args[0], err = databaseMeant(cmd, st, args[0]); err != nil {
+			return err
+		}
+		return open(cmd, args)
+	}
+	return cmd
 }
 
 func newDatabaseDump(st *cmdutil.Streams) *cobra.Command {

@@ -37,8 +37,12 @@ Without --project, a change is for the project that this directory is deployed t
 		Example: st.Program + " env set --project shop LOG_LEVEL=debug\n" + st.Program + " env import .env\n" + st.Program + " env list",
 	}
 
-	cmd.AddCommand(newEnvSet(st), newEnvUnset(st), newEnvImport(st), newEnvPurge(st), cmdutil.ListCommand(st,
-		&cobra.Command{Use: "list", Short: "List variables, without their values", Example: st.Program + " env list --project shop"}, list))
+	listCommand := &cobra.Command{Use: "list", Short: "List variables, without their values", Example: st.Program + " env list --project shop"}
+	showOfApp := func(name string, _ []string) []string { return []string{"status", name, "--show-env"} }
+	cmd.AddCommand(
+		forOneApp(st, newEnvSet(st), updateWith("--env")), forOneApp(st, newEnvUnset(st), updateWith("--unset-env")), newEnvImport(st),
+		newEnvPurge(st), forOneApp(st, cmdutil.ListCommand(st, listCommand, list), showOfApp),
+	)
 	return cmd
 }
 
@@ -67,7 +71,6 @@ A new variable that would replace the URL of a bound database, such as DATABASE_
 		Example: st.Program + " env set --project shop WORKERS=4 LOG_LEVEL=debug\n" + st.Program + " env set --project shop DB_PASSWORD",
 		Args:    cmdutil.RangeArgs(1, -1, "at least one NAME=VALUE"),
 	}
-	cmdutil.AdviseOnFlags(cmd, "a app", "for one app, use 'ltc update APP -e NAME=VALUE'")
 	return changesVariables(st, cmd, func(args []string) (c app.VariablesChange, err error) {
 		if c.Set, err = cmdutil.ParseEnv(args, os.LookupEnv); err != nil {
 			return c, &cmdutil.Failure{Code: cmdutil.ExitSyntax, Err: err, Hint: "for one app, use '" + st.Program + " update APP -e NAME=VALUE'"}
@@ -84,7 +87,6 @@ func newEnvUnset(st *cmdutil.Streams) *cobra.Command {
 		Example: st.Program + " env unset --project shop LOG_LEVEL",
 		Args:    cmdutil.RangeArgs(1, -1, "at least one NAME"),
 	}
-	cmdutil.AdviseOnFlags(cmd, "a app", "for one app, use 'ltc update APP --unset-env NAME'")
 	return changesVariables(st, cmd, func(names []string) (app.VariablesChange, error) { return app.VariablesChange{Unset: names}, nil })
 }
 

@@ -137,7 +137,7 @@ func findRelease(ctx context.Context, st *cmdutil.Streams, c *client.Client, arg
 	isListed := st.ListFilter()
 	all = slices.DeleteFunc(all, func(d app.Release) bool {
 		isElsewhere := !isListed(app.JoinName(d.Name, d.Project)) || (here != "" && d.Project != here)
-		return isElsewhere || (len(args) > 0 && strconv.Itoa(d.Number) != args[0])
+		return isElsewhere || (len(args) > 0 && strconv.Itoa(d.Number) != strings.TrimPrefix(args[0], "v"))
 	})
 	switch {
 	case err != nil:

@@ -18,15 +18,15 @@ func newRestart(st *cmdutil.Streams) *cobra.Command {
 	var w cmdutil.WaitFlags
 	only := cmdutil.EveryInstance
 	cmd := &cobra.Command{
-		Use:     "restart APP[/INDEX]…",
+		Use:     "restart [APP[/INDEX]]…",
 		Aliases: []string{"rs"},
 		Short:   "Restart apps or single instances",
 		Long: `Restart apps or single instances. Unless it writes to data, each old container keeps running until
 its replacement is healthy. What it wrote outside of volumes is lost; 'compose restart' keeps the
-containers of a Compose service.`,
+containers of a Compose service. Without a name, restart the project's only app, or its Procfile's processes.`,
 		Example: st.Program + " restart web\n" + st.Program + " restart web/2\n" +
 			st.Program + " restart web -i 2\n" + st.Program + " restart 'shop-*'",
-		Args: cmdutil.RangeArgs(1, -1, "APP or APP/INDEX"),
+		Args: cobra.ArbitraryArgs,
 	}
 
 	w.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout)
@@ -49,6 +49,12 @@ containers of a Compose service.`,
 		b, err := cmdutil.Client()
 		if err != nil {
 			return err
+		}
+
+		if len(names) == 0 {
+			if names, err = appsToRestart(cmd, st, b); err != nil {
+				return err
+			}
 		}
 
 		r := restartCmd{st: st, brain: b, wait: w, printResult: resultPrinter(st, *out)}

@@ -28,6 +28,8 @@ func newScale(st *cmdutil.Streams) *cobra.Command {
 	cmdutil.AdviseOnFlags(cmd, "m memory memory-mb cpu cpus size", "scale changes the number of instances; for their size, use "+
 		"'ltc update APP --memory 512M' or 'ltc update APP --cpus 2'")
 	cmdutil.AdviseOnFlags(cmd, "i n instances replicas count", "the number is an argument: 'ltc scale APP 3'")
+	cmdutil.AdviseOnName(cmd, "count", "'ltc scale APP 3' sets the number of instances")
+	cmdutil.AdviseOnName(cmd, "memory", "'ltc update APP --memory 512M' sets the memory of each instance")
 	dry := dryRunFlag(cmd)
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

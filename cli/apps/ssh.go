@@ -61,6 +61,7 @@ the port's host key.`,
 		"forward a port in the instance to this machine: `[LISTEN:]PORT:HOST:PORT`; may be repeated")
 	cmd.Flags().BoolVarP(&f.forwardOnly, "no-shell", "N", false, "only forward ports, without a shell")
 	cmd.Flags().BoolVar(&f.fingerprint, "fingerprint", false, "print the address and host key of the brain's SSH port")
+	cmdutil.AdviseOnName(cmd, "console", "'ltc ssh APP' opens a shell, and 'ltc status' lists the apps")
 	f.tty.register(cmd)
 	f.out = cmdutil.FormatFlag(cmd)
 

@@ -15,12 +15,12 @@ func newStatus(st *cmdutil.Streams) *cobra.Command {
 	var view statusView
 	var rate time.Duration
 	cmd := &cobra.Command{
-		Use:     "status APP",
+		Use:     "status [APP]",
 		Aliases: []string{"st"},
 		Short:   "Show an app and its instances",
-		Example: st.Program + " status hello\n" + st.Program + " status hello --rate 1s",
-		Args: cmdutil.WithHint(cmdutil.RangeArgs(1, 1, "APP"),
-			"'"+st.Program+" list' shows all apps, and '"+st.Program+" doctor' checks the cluster"),
+		Long:    "Show an app and its instances. Without a name, list the apps of this directory's project, or else all.",
+		Example: st.Program + " status\n" + st.Program + " status hello\n" + st.Program + " status hello --rate 1s",
+		Args:    cmdutil.RangeArgs(0, 1, "APP"),
 	}
 
 	cmd.Flags().BoolVarP(&view.detailed, "detailed", "d", false, "show all details of each instance")
@@ -29,6 +29,12 @@ func newStatus(st *cmdutil.Streams) *cobra.Command {
 	out := cmdutil.FormatFlag(cmd)
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 && (view.detailed || view.env || rate != 0) {
+			return cmdutil.UsageError(cmd, "--detailed, --show-env and --rate need APP")
+		}
+		if len(args) == 0 {
+			return showProjectHere(cmd, st)
+		}
 		if rate < 0 || (0 < rate && rate < cmdutil.MinRefresh) {
 			return cmdutil.UsageError(cmd, "--rate %v: must be at least %v", rate, cmdutil.MinRefresh)
 		}

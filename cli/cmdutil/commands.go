@@ -1,12 +1,13 @@
 package cmdutil
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"lattice/api/client"
 	"lattice/app"
@@ -21,6 +22,29 @@ func WithClient(run func(ctx context.Context, c *client.Client, args []string) e
 		}
 		return run(cmd.Context(), c, args)
 	}
+}
+
+// RunInstead runs another command line in place of cmd. The flags that the user has given are passed on, and must have single values.
+func RunInstead(cmd *cobra.Command, line ...string) error {
+	other, args, err := cmd.Root().Find(line)
+	if err != nil {
+		return err
+	}
+
+	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+		if f.Changed {
+			args = append(args, "--"+f.Name+"="+f.Value.String())
+		}
+	})
+	if err := other.ParseFlags(args); err != nil {
+		return FlagError(other, err)
+	}
+	if err := other.ValidateArgs(other.Flags().Args()); err != nil {
+		return err
+	}
+
+	other.SetContext(cmd.Context())
+	return other.RunE(other, other.Flags().Args())
 }
 
 // A List describes the items that a command lists.
@@ -68,10 +92,7 @@ func RemoveEach(st *Streams, items string, remove func(
 		for _, name := range names {
 			err := remove(c, cmd.Context(), name)
 			if _, hasRemedies := errors.AsType[*app.RemedyError](err); errors.Is(err, app.ErrNotFound) && !hasRemedies {
-				list := cmd.Parent()
-				if i := slices.IndexFunc(list.Commands(), func(c *cobra.Command) bool { return c.Name() == "list" }); i >= 0 {
-					list = list.Commands()[i]
-				}
+				list := cmp.Or(listBeside(cmd), cmd.Parent())
 				return &Failure{Code: ExitCommand, Err: err, Hint: "'" + list.CommandPath() + "' lists the " + items}
 			}
 

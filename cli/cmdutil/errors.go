@@ -16,7 +16,6 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/apply"
-	"lattice/internal/lazy"
 )
 
 // Exit codes of all commands.
@@ -87,9 +86,6 @@ func ExitCode(err error) int {
 	return ExitFailed
 }
 
-// missingApp matches the errors about an app that doesn't exist, or that the user can't see, as opposed to other things.
-var missingApp = lazy.Regexp(`(^|: )(app )?"[^"]*" not found`)
-
 // HintFor returns advice on err, besides its remedies, for users of the program called name, or "".
 func HintFor(err error, name string) string {
 	start := startHint(err)
@@ -113,8 +109,8 @@ func HintFor(err error, name string) string {
 		return start
 	case errors.Is(err, app.ErrUnavailable), errors.Is(err, context.DeadlineExceeded):
 		return "'" + name + " target' shows the current target"
-	case errors.Is(err, app.ErrNotFound) && missingApp().MatchString(err.Error()):
-		return "'" + name + " list' lists the apps"
+	case errors.Is(err, app.ErrNotFound):
+		return appsHint(name)
 	case errors.Is(err, app.ErrExists):
 		return "change it with '" + name + " update APP', or delete it first with '" + name + " remove APP'"
 	case errors.Is(err, app.ErrChanged): // other conflicts say what to do
@@ -123,6 +119,9 @@ func HintFor(err error, name string) string {
 
 	return ""
 }
+
+// appsHint is the advice on something that doesn't exist, if there is none better.
+func appsHint(program string) string { return "'" + program + " list' lists the apps" }
 
 // startHint says how to start the current target's brain, if that is on this machine and has refused the connection.
 // Otherwise it returns "".
@@ -290,6 +289,17 @@ func AdviseOnFlags(cmd *cobra.Command, names, advice string) {
 	for name := range strings.FieldsSeq(names) {
 		cmd.Annotations[flagAdvice+name] = advice
 	}
+}
+
+// nameAdvice is the prefix of the annotations that AdviseOnName sets.
+const nameAdvice = "advice for the name "
+
+// AdviseOnName sets the hint for a word that is a subcommand in other programs, if there is no app with that name.
+func AdviseOnName(cmd *cobra.Command, name, advice string) {
+	if cmd.Annotations == nil {
+		cmd.Annotations = map[string]string{}
+	}
+	cmd.Annotations[nameAdvice+name] = advice
 }
 
 func withFlagAdvice(cmd *cobra.Command, name string, usageError error) error {

@@ -99,8 +99,9 @@ func ResolveNames(st *Streams, cmd *cobra.Command) {
 		st.EnterDirectory(cmd)
 		args = slices.Clone(args)
 		var names []string
+		lacksName := cmd.ArgsLenAtDash() == 0 && strings.Contains(cmd.Use, "] [-- ")
 		for i := range args {
-			if isProjectName(ArgKinds(cmd, i)) {
+			if isProjectName(ArgKinds(cmd, i)) && !lacksName {
 				args[i] = st.FullName(args[i])
 				names = append(names, args[i])
 			}
@@ -119,8 +120,12 @@ func ResolveNames(st *Streams, cmd *cobra.Command) {
 		st.AdviseOn(names...)
 		err = run(cmd, args)
 		if errors.Is(err, app.ErrNotFound) {
+			if list := listBeside(cmd); len(names) == 0 && list != nil && HintFor(err, st.Program) == appsHint(st.Program) {
+				return &Failure{Code: ExitCode(err), Err: err, Hint: "'" + list.CommandPath() + "' shows what there is"}
+			}
 			for _, name := range names {
-				hint := similarApps(cmd, name)
+				short, _ := app.SplitName(name)
+				hint := cmp.Or(cmd.Annotations[nameAdvice+short], similarApps(cmd, name))
 				if hint == "" {
 					continue
 				}
@@ -132,6 +137,18 @@ func ResolveNames(st *Streams, cmd *cobra.Command) {
 		}
 		return err
 	}
+}
+
+// listBeside returns the command 'list' of the noun that cmd belongs to, or nil.
+func listBeside(cmd *cobra.Command) *cobra.Command {
+	if !cmd.HasParent() || !cmd.Parent().HasParent() {
+		return nil
+	}
+	all := cmd.Parent().Commands()
+	if i := slices.IndexFunc(all, func(c *cobra.Command) bool { return c.Name() == "list" }); i >= 0 {
+		return all[i]
+	}
+	return nil
 }
 
 // similarApps suggests what the user may have meant by an app that doesn't exist. The result is "" if nothing matches.

@@ -96,19 +96,28 @@ func checkSameFlags(cmd *cobra.Command, c config.Common, live api.Settings) erro
 	}
 }
 
-// checkNotCompose refuses 'ltc up' and 'ltc down' beside a Compose file, where they are most likely meant as in Docker Compose.
-func checkNotCompose(cmd *cobra.Command, st *cmdutil.Streams) error {
+// checkNotForProject refuses 'ltc up' and 'ltc down' in the directory of an app, where they are probably meant as in Compose or Railway.
+func checkNotForProject(cmd *cobra.Command, st *cmdutil.Streams) error {
 	hasOwnFlags := false
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		hasOwnFlags = hasOwnFlags || !slices.Contains([]string{"detach", "quiet", "project"}, f.Name)
 	})
-	if cmd.Root().Name() != "ltc" || hasOwnFlags || source.ComposeFilesIn(".") == nil {
+	if cmd.Root().Name() != "ltc" || hasOwnFlags {
 		return nil
+	}
+
+	forProject := "compose " + cmd.Name()
+	if source.ComposeFilesIn(".") == nil {
+		d := st.FindDirectory(st)
+		forProject = map[string]string{"up": "deploy", "down": "project stop " + d.Project}[cmd.Name()]
+		if !d.IsRecorded || forProject == "" {
+			return nil
+		}
 	}
 
 	return &cmdutil.Failure{
 		Code: cmdutil.ExitSyntax,
-		Err:  fmt.Errorf("%s is for Lattice itself, not for the Compose project in this directory", cmd.Name()),
-		Hint: fmt.Sprintf("use '%s compose %s' for the project, or 'lattice %[2]s' for Lattice on this machine", st.Program, cmd.Name()),
+		Err:  fmt.Errorf("%s is for Lattice itself, not for the project in this directory", cmd.Name()),
+		Hint: fmt.Sprintf("use '%s %s' for the project, or 'lattice %s' for Lattice on this machine", st.Program, forProject, cmd.Name()),
 	}
 }

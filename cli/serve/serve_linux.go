@@ -82,7 +82,7 @@ cell of that cluster, its apps keep running.`,
 		if err != nil {
 			return err
 		}
-		if err := checkNotCompose(cmd, st); err != nil {
+		if err := checkNotForProject(cmd, st); err != nil {
 			return err
 		}
 		if err := checkJoin(cfg.Brain); err != nil {
@@ -382,7 +382,7 @@ remembered, and '` + st.Program + ` up' starts them again, unless --delete-data 
 		if err != nil {
 			return err
 		}
-		if err := checkNotCompose(cmd, st); err != nil {
+		if err := checkNotForProject(cmd, st); err != nil {
 			return err
 		}
 

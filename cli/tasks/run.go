@@ -49,7 +49,7 @@ from your source, you can leave out --as.`,
 	cmd.Flags().BoolVar(&detach, "detach", false, "print the task's name and exit without waiting")
 	cmd.Flags().BoolVar(&remove, "rm", false, "delete the task when it ends, and cancel it on Ctrl-C")
 	out := cmdutil.FormatFlag(cmd)
-	cmdutil.AdviseOnFlags(cmd, "a app", runAsAdvice+", as in 'ltc run --as APP -- COMMAND'")
+	cmdutil.AdviseOnFlags(cmd, "a app", runAsAdvice+", as in 'ltc run --as APP -- COMMAND'; 'ltc ssh APP' opens a shell")
 	cmdutil.AdviseOnFlags(cmd, "i t", "a task has no terminal: 'ltc exec APP -- sh' opens a shell in an app")
 	cmdutil.AdviseOnFlags(cmd, "schedule", `'ltc schedule add NAME "0 3 * * *" IMAGE -- COMMAND' runs a task regularly`)
 	cmdutil.AdviseOnFlags(cmd, "disk-mb p publish restart",

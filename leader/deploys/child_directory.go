@@ -67,7 +67,7 @@ func (c *child) prepareSingleApp(ctx context.Context, from source.Buildable, pin
 
 // useProcfile points src at a Compose file for the Procfile in from. It reports false if the directory is deployed as a single app.
 func (c *child) useProcfile(ctx context.Context, from source.Buildable, src *source.Source) (bool, error) {
-	found, err := source.ReadProcesses(from)
+	found, err := source.ReadProcesses(from, c.Variables)
 	if err != nil || from.Recipe == "" {
 		return false, err
 	}

@@ -133,7 +133,9 @@ func testTokensForPasswords(t *testing.T) {
 	}
 	works := func(token string) bool { return errorOf(c.ClientWithToken(token).Apps(ctx)) == nil }
 
-	oldest, laptop, desktop := newLogin(), newLogin(), newLogin()
+	oldest := newLogin()
+	laptop := newLogin()
+	desktop := newLogin()
 	for range 18 {
 		newLogin()
 	}
@@ -154,7 +156,8 @@ func testTokensForPasswords(t *testing.T) {
 		},
 	} {
 		token := newLogin()
-		if change(); works(token) {
+		change()
+		if works(token) {
 			t.Errorf("a login outlasts %s", what)
 		}
 	}

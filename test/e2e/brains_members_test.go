@@ -66,7 +66,7 @@ func TestInstalledBrainsComeAndGo(t *testing.T) {
 
 	old := m[2].sh("cat /etc/lattice/token")
 	m[2].sh("lattice brain recover --rotate-keys --yes; ltc list")
-	shows(m[2], "LATTICE_TOKEN="+strings.TrimSpace(old)+" ltc list", "not known")
+	shows(m[2], "LATTICE_TOKEN="+strings.TrimSpace(old)+" ltc list", "doesn't know your token")
 	for _, each := range m {
 		each.sh("lattice uninstall --delete-data")
 	}

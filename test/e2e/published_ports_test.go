@@ -123,8 +123,8 @@ services:
 	}
 
 	const warning = "doesn't see the address of a client"
-	if said := up(); strings.Contains(said, warning) || !strings.Contains(said, "241.0.0.0/8") {
-		t.Errorf("want only a warning about IPv6:\n%s", said)
+	if said := up(); strings.Contains(said, "warning:") {
+		t.Errorf("want no warning:\n%s", said)
 	}
 
 	check := func(ipv4, ipv6 string) {
