@@ -10584,6 +10584,9 @@ components:
         user:
           description: who has created the fork.
           type: string
+        developer_id:
+          description: '`developer_id` is the ID of `user` if this is their dev fork, which ''ltc dev'' works in. Each user has at most one for each parent.'
+          type: string
         source: {$ref: '#/components/schemas/ForkSource'}
         data_at:
           description: the moment of the parent's data; zero without data.
@@ -10678,6 +10681,9 @@ components:
         branch:
           description: of a preview.
           type: string
+        dev:
+          description: '`dev` asks for the caller''s dev fork, which is only created if they have none. Otherwise, it lasts for at least 7 more days. The brain names it, so all other fields must be empty. The parent need not have apps yet.'
+          type: boolean
         ttl:
           description: 'from now until the fork expires; 0: never; 7 days by default.'
           type: string
@@ -10812,6 +10818,9 @@ components:
           type: string
         user:
           description: who has created the fork.
+          type: string
+        developer_id:
+          description: '`developer_id` is the ID of `user` if this is their dev fork, which ''ltc dev'' works in. Each user has at most one for each parent.'
           type: string
         source: {$ref: '#/components/schemas/ForkSource'}
         data_at:

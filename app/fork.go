@@ -17,6 +17,7 @@ const (
 	FailedForkTTL  = 24 * time.Hour // how long a failed rehearsal or drill can be looked at
 
 	DefaultForkSleep   = 15 * time.Minute
+	DevForkSleep       = time.Minute // 'ltc dev' keeps the fork awake while it runs
 	DefaultMaxPreviews = 10
 
 	ForkUser = "fork" // the user name that goes with a fork's password
@@ -31,6 +32,9 @@ type Fork struct {
 	Purpose ForkPurpose `json:"purpose"`
 	Branch  string      `json:"branch,omitempty"` // of a preview
 	User    string      `json:"user"`             // who has created the fork
+
+	// DeveloperID is the ID of User if this is their dev fork, which 'ltc dev' works in. Each user has at most one for each parent.
+	DeveloperID string `json:"developer_id,omitempty"`
 
 	Source ForkSource `json:"source,omitzero"`
 	DataAt time.Time  `json:"data_at,omitzero"` // the moment of the parent's data; zero without data
@@ -148,6 +152,10 @@ type ForkRequest struct {
 
 	Purpose ForkPurpose `json:"purpose,omitempty"` // empty: fork
 	Branch  string      `json:"branch,omitempty"`  // of a preview
+
+	// Dev asks for the caller's dev fork, which is only created if they have none. Otherwise, it lasts for at least 7 more days. The
+	// brain names it, so all other fields must be empty. The parent need not have apps yet.
+	Dev bool `json:"dev,omitempty"`
 
 	ForkChange
 }

@@ -11,7 +11,7 @@ type group struct {
 var everydayCommands = []group{
 	{
 		title: "Everyday commands",
-		names: "deploy create update rollback list status open logs explain exec scale env database domain remove compose dashboard",
+		names: "deploy dev create update rollback list status open logs explain exec scale env database domain remove compose dashboard",
 	},
 	{title: "Getting started", names: "up install login"},
 }
@@ -19,7 +19,7 @@ var everydayCommands = []group{
 // topics has every command once.
 var topics = []group{
 	{"running", "Run, change and inspect apps", "create update list status open scale restart stop start rollback remove app"},
-	{"deploying", "Deploy directories, Compose files and Git branches", "deploy apply compose project fork release repository catalog"},
+	{"deploying", "Deploy directories, Compose files and Git branches", "deploy dev apply compose project fork release repository catalog"},
 	{"debug", "Logs, shells and troubleshooting", "logs events operation explain exec cp doctor log-drain alert"},
 	{"data", "Domains, volumes, variables, secrets and databases", "domain volume env secret database service"},
 	{"batch", "Tasks and schedules", "run task schedule"},

@@ -76,7 +76,7 @@ func TestFewCommandsAreListed(t *testing.T) {
 			listed = append(listed, strings.Fields(g.names)...)
 		}
 	}
-	if len(listed) > 57 {
-		t.Errorf("the help lists %d commands, and the limit is 57: %v", len(listed), listed)
+	if len(listed) > 58 {
+		t.Errorf("the help lists %d commands, and the limit is 58: %v", len(listed), listed)
 	}
 }

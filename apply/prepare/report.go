@@ -57,7 +57,11 @@ func checkNewMounts(ctx context.Context, e *apply.Env, d *plan.Deployment, state
 
 // reportForks tells the user that a deployment is for a fork, and what that doesn't get.
 func reportForks(e *apply.Env, d *plan.Deployment, state apply.State) {
+	isFirst := slices.ContainsFunc(d.Steps, func(s plan.Step) bool { return s.Action == plan.Create })
 	for _, p := range d.Files.Forks(state) {
+		if p.Fork.DeveloperID != "" && !isFirst { // each edit is a deploy
+			return
+		}
 		e.Progress.Info("%s is a fork of %s, and %s.", p.Name, p.Fork.Parent, describeExpiry(*p.Fork))
 	}
 

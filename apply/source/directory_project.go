@@ -55,6 +55,12 @@ func ProjectNameFor(text string) string {
 // FindDirectory looks in src.Dir, which is absolute, and above it for the nearest directory that has been deployed, has the Git remote or
 // has a Compose file. deployed is as for KnownName.
 func FindDirectory(src Source, deployed map[string]string) Directory {
+	d, _ := FindDirectoryAndTop(src, deployed)
+	return d
+}
+
+// FindDirectoryAndTop is FindDirectory, and also returns the directory that has the project's files. Without a project, that is src.Dir.
+func FindDirectoryAndTop(src Source, deployed map[string]string) (_ Directory, top string) {
 	start := src.Dir
 	for {
 		name, project := KnownName(src.Dir, deployed)
@@ -65,7 +71,7 @@ func FindDirectory(src Source, deployed map[string]string) Directory {
 			d.Project = DefaultName(src)
 		}
 		if d.Project != "" {
-			return d
+			return d, src.Dir
 		}
 
 		if src.Dir == filepath.Dir(src.Dir) {
@@ -75,9 +81,9 @@ func FindDirectory(src Source, deployed map[string]string) Directory {
 	}
 
 	if !isTopOfSource(start) {
-		return Directory{}
+		return Directory{}, start
 	}
-	return Directory{Project: ProjectNameFor(filepath.Base(start)), IsTop: true}
+	return Directory{Project: ProjectNameFor(filepath.Base(start)), IsTop: true}, start
 }
 
 // isTopOfSource reports whether a directory clearly has an app to deploy. A stray script is enough for buildpacks, but

@@ -118,6 +118,9 @@ type Files struct {
 // Reader returns the reader that has opened the files, and must open all others; see Confine.
 func (d *Files) Reader() *safefs.Reader { return d.Source.reader }
 
+// Paths returns the absolute paths of the app files and Compose files, without those that they include.
+func (d *Files) Paths() []string { return slices.Clone(d.paths) }
+
 // IsStored reports whether the files come from LoadStored.
 func (d *Files) IsStored() bool { return d.Source.stored != nil }
 

@@ -66,7 +66,7 @@ func (t *WorkTree) load(dir, file string) {
 	patterns, err := (&BuildContext{reader: t.reader, Dir: t.top}).readPatterns(gitPatterns, file)
 	for _, p := range patterns {
 		p, isException := strings.CutPrefix(p, "!")
-		p = path.Join(escapePattern(dir), p)
+		p = path.Join(EscapePattern(dir), p)
 		if isException {
 			p = "!" + p
 		}
@@ -80,8 +80,8 @@ func (t *WorkTree) load(dir, file string) {
 	}
 }
 
-// escapePattern returns a pattern that matches a path. Brackets work on Windows, too, where backslashes don't.
-func escapePattern(name string) string {
+// EscapePattern returns a pattern that matches a path. Brackets work on Windows, too, where backslashes don't.
+func EscapePattern(name string) string {
 	return strings.NewReplacer("[", "[[]", "*", "[*]", "?", "[?]").Replace(name)
 }
 

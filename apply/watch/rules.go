@@ -32,11 +32,16 @@ type watchRule struct {
 	include, ignore *patternmatcher.PatternMatcher
 	build           *source.BuildContext // files excluded by the build's .dockerignore are ignored too; may be nil
 
+	// tree is set for the rules that the user hasn't written. They leave out what Git ignores, and files that end up as they were.
+	tree *source.WorkTree
+
+	redeploys bool // a change calls for a new deploy of everything; see Development
+
 	// copied has the tarball.State of each local file as last copied to the volume. The map is nil unless the rule is
 	// for a volume, which has the only copy of the service's writes.
 	copied map[string]string
 
-	atStart map[string]fileStamp // by path: the local files when the rule was made
+	atStart map[string]fileStamp // by path: the local files when the rule was made, or, with a tree, when it last applied
 }
 
 // A fileStamp changes when a file is edited. A directory's stamp only has the mode.
@@ -77,22 +82,30 @@ func watchRulesOf(reader *safefs.Reader, s manifest.Spec, live app.App) (rules [
 	for _, r := range rules {
 		r.reader = reader
 		r.service = s.App.ServiceName()
-		if r.include, err = patternmatcher.New(r.Include); err == nil {
-			r.ignore, err = patternmatcher.New(slices.Concat(r.Ignore, unwatched))
-		}
-		if err != nil {
+		if err := r.begin(); err != nil {
 			return nil, nil, apply.Fail(apply.BadInput, fmt.Errorf("service %s: develop.watch: %w", r.service, err))
-		}
-
-		r.atStart = r.stamps()
-		if r.copied != nil {
-			for name := range r.atStart {
-				r.copied[name] = tarball.State(r.reader, name)
-			}
 		}
 	}
 
 	return rules, warnings, nil
+}
+
+// begin compiles the rule's patterns, and records the state of its files.
+func (r *watchRule) begin() (err error) {
+	if r.include, err = patternmatcher.New(r.Include); err != nil {
+		return err
+	}
+	if r.ignore, err = patternmatcher.New(slices.Concat(r.Ignore, unwatched)); err != nil {
+		return err
+	}
+
+	r.atStart = r.stamps()
+	if r.copied != nil {
+		for name := range r.atStart {
+			r.copied[name] = tarball.State(r.reader, name)
+		}
+	}
+	return nil
 }
 
 // ruleForCopy returns the rule that keeps the copy of a bind up to date, with Path unset, or nil if no rule is needed.
@@ -148,6 +161,9 @@ func (r *watchRule) matches(name string) (applies, enter bool) {
 			return false, hasExceptions
 		}
 	}
+	if r.tree != nil && r.tree.Ignores(filepath.ToSlash(rel)) {
+		return false, false
+	}
 
 	included, _ := r.include.MatchesOrParentMatches(rel)
 	return included || len(r.Include) == 0, true
@@ -172,15 +188,39 @@ func (r *watchRule) files() (all []string) {
 func (r *watchRule) stamps() map[string]fileStamp {
 	all := map[string]fileStamp{}
 	for _, name := range r.files() {
-		switch info, err := safefs.InspectLink(name); {
-		case err != nil: // it has just been removed
-		case info.IsDir():
-			all[name] = fileStamp{mode: fs.ModeDir}
-		default:
-			all[name] = fileStamp{info.Mode(), info.Size(), info.ModTime().UnixNano()}
-		}
+		all[name] = stampOf(name)
 	}
 	return all
+}
+
+// stampOf returns the zero value for a file that is missing.
+func stampOf(name string) fileStamp {
+	switch info, err := safefs.InspectLink(name); {
+	case err != nil:
+		return fileStamp{}
+	case info.IsDir():
+		return fileStamp{mode: fs.ModeDir}
+	default:
+		return fileStamp{info.Mode(), info.Size(), info.ModTime().UnixNano()}
+	}
+}
+
+// take returns those of the changed paths that the rule has to act on. The caller must do so.
+func (r *watchRule) take(changed []string) (paths []string) {
+	for _, name := range changed {
+		if applies, _ := r.matches(name); !applies {
+			continue
+		}
+		if r.tree != nil {
+			stamp := stampOf(name)
+			if stamp == r.atStart[name] { // such as a temporary file, which is gone again
+				continue
+			}
+			r.atStart[name] = stamp
+		}
+		paths = append(paths, name)
+	}
+	return paths
 }
 
 // changedSinceStart returns the sorted paths that were created, edited or removed since the rules were made.

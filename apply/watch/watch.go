@@ -1,4 +1,5 @@
-// Package watch implements 'compose watch', which syncs, restarts or rebuilds services when their local files change.
+// Package watch syncs, restarts or rebuilds services when their local files change. A [Session] does that for 'compose watch', and a
+// [Development] for 'ltc dev'.
 package watch
 
 import (
@@ -55,16 +56,9 @@ func (w *Session) Run(ctx context.Context, log func(line string)) error {
 		}
 	}
 
-	var paths []string
-	for _, r := range w.rules {
-		paths = append(paths, r.Path)
-	}
-
-	events, err := watchFiles(paths, func(dir string) bool {
-		return slices.ContainsFunc(w.rules, func(r *watchRule) bool { _, enter := r.matches(dir); return enter })
-	})
+	events, err := watchRules(w.rules)
 	if err != nil {
-		return apply.Fail(apply.BadFile, err)
+		return err
 	}
 	defer events.Close()
 
@@ -79,7 +73,7 @@ func (w *Session) Run(ctx context.Context, log func(line string)) error {
 	changed := changedSinceStart(w.rules)
 	log("Watch enabled")
 	for ctx.Err() == nil {
-		if err = errors.Join(err, w.handle(ctx, changed)); err != nil && ctx.Err() == nil {
+		if err = errors.Join(err, w.handle(ctx, match(w.rules, changed))); err != nil && ctx.Err() == nil {
 			w.Progress.Warn("not all changes were applied: %v", err)
 		}
 		changed, err = events.next(ctx)
@@ -87,6 +81,33 @@ func (w *Session) Run(ctx context.Context, log func(line string)) error {
 
 	log("Watch disabled")
 	return nil
+}
+
+// watchRules begins to watch the files of rules. The caller must close the result.
+func watchRules(rules []*watchRule) (*fileEvents, error) {
+	var paths []string
+	for _, r := range rules {
+		paths = append(paths, r.Path)
+	}
+
+	events, err := watchFiles(paths, func(dir string) bool {
+		return slices.ContainsFunc(rules, func(r *watchRule) bool { _, enter := r.matches(dir); return enter })
+	})
+	if err != nil {
+		return nil, apply.Fail(apply.BadFile, err)
+	}
+	return events, nil
+}
+
+// match returns the changed paths that each rule has to act on. A rule without any has no entry.
+func match(rules []*watchRule, changed []string) map[*watchRule][]string {
+	matched := map[*watchRule][]string{}
+	for _, r := range rules {
+		if paths := r.take(changed); len(paths) > 0 {
+			matched[r] = paths
+		}
+	}
+	return matched
 }
 
 // findWatchRules returns the rules for the services of d.
@@ -115,12 +136,10 @@ func findWatchRules(e *apply.Env, d *plan.Deployment) (all []*watchRule, err err
 }
 
 // handle applies the rules to changed paths, in Docker Compose's order: rebuilds, copies, restarts, commands.
-func (w *Session) handle(ctx context.Context, changed []string) error {
-	matched := map[*watchRule][]string{}
+func (w *Session) handle(ctx context.Context, matched map[*watchRule][]string) error {
 	var rules []*watchRule
 	rebuild, restart := map[string]bool{}, map[string]bool{}
 	for _, r := range w.rules {
-		matched[r] = slices.DeleteFunc(slices.Clone(changed), func(name string) bool { applies, _ := r.matches(name); return !applies })
 		if len(matched[r]) == 0 {
 			continue
 		}

@@ -13,7 +13,7 @@ func Commands(st *cmdutil.Streams) []*cobra.Command {
 	return []*cobra.Command{
 		newDeploy(st), newCreate(st), newUpdate(st), newScale(st), newRollback(st), newRestart(st), newStop(st), newStart(st), newRemove(st),
 		list, newStatus(st), newOpen(st), newLogs(st), newDebugLogs(st), newSSH(st), newExec(st), newCp(st),
-		newApply(st), newCompose(st), newSubmitLRP(st), newLaunchDroplet(st),
+		newDev(st), newApply(st), newCompose(st), newSubmitLRP(st), newLaunchDroplet(st),
 		newApp(st), newProject(st), newFork(st), newRelease(st), newOperation(st), newRepository(st), newCatalog(st), newDomain(st),
 		newEnv(st), newSecret(st), newDatabase(st), newService(st), newLogDrain(st), newSSHKey(st),
 	}

@@ -151,30 +151,33 @@ func forwardLocal(ctx context.Context, st *cmdutil.Streams, in execTarget, f for
 	}
 
 	st.Info("Forwarding %s to %s in %s", ln.Addr(), f.connect, in)
-	return func() error {
-		defer context.AfterFunc(ctx, func() { ln.Close() })()
-		defer ln.Close()
+	return func() error { return serveForward(ctx, st, ln, in, f.connect) }, nil
+}
 
-		slots := make(chan struct{}, maxForwardedConns)
-		var conns sync.WaitGroup
-		defer conns.Wait()
+// serveForward carries the connections of ln to an address as the instance sees it, until ctx ends. It closes ln.
+func serveForward(ctx context.Context, st *cmdutil.Streams, ln net.Listener, in execTarget, to hostPort) error {
+	defer context.AfterFunc(ctx, func() { ln.Close() })()
+	defer ln.Close()
 
-		for {
-			slots <- struct{}{}
-			conn, err := ln.Accept()
-			if err != nil {
-				return err
-			}
+	slots := make(chan struct{}, maxForwardedConns)
+	var conns sync.WaitGroup
+	defer conns.Wait()
 
-			conns.Go(func() {
-				defer func() { <-slots }()
-				if err := forwardConn(ctx, in, conn.(*net.TCPConn),
-					sessions.Request{Kind: sessions.KindDial, Host: f.connect.host, Port: f.connect.port}); err != nil {
-					st.Warn("connection to %s: %v", f.connect, err)
-				}
-			})
+	for {
+		slots <- struct{}{}
+		conn, err := ln.Accept()
+		if err != nil {
+			return err
 		}
-	}, nil
+
+		conns.Go(func() {
+			defer func() { <-slots }()
+			err := forwardConn(ctx, in, conn.(*net.TCPConn), sessions.Request{Kind: sessions.KindDial, Host: to.host, Port: to.port})
+			if err != nil && ctx.Err() == nil {
+				st.Warn("connection to %s: %v", to, err)
+			}
+		})
+	}
 }
 
 // forwardConn connects a local connection to a session in the instance.

@@ -34,6 +34,15 @@ func (m *Manager) Create(ctx context.Context, parent string, r app.ForkRequest) 
 	if err := who.CheckEdit(parent); err != nil {
 		return app.ForkStatus{}, err
 	}
+	if r.Dev {
+		return m.provideDevFork(ctx, parent, r)
+	}
+	return m.add(ctx, parent, r)
+}
+
+// add creates the fork that r names. The principal of ctx is an editor of parent.
+func (m *Manager) add(ctx context.Context, parent string, r app.ForkRequest) (app.ForkStatus, error) {
+	who := app.PrincipalFromContext(ctx)
 	name, err := fork.Name(who, parent, r.Name)
 	if err != nil {
 		return app.ForkStatus{}, err
@@ -104,6 +113,10 @@ func newProject(parent app.Project, who app.Principal, r app.ForkRequest, passwo
 		CreatedAt:       now,
 		ReplacedSecrets: slices.Sorted(maps.Keys(parent.Forks.Secrets)),
 	}
+	if r.Dev {
+		p.Fork.DeveloperID = who.ID
+		p.SleepAfter = app.Duration(app.DevForkSleep)
+	}
 
 	usual := fork.Egress(&app.Egress{Allow: parent.Forks.Allow}, parent.Egress)
 	applyChange(&p, app.ForkChange{
@@ -120,7 +133,7 @@ func (m *Manager) prepare(ctx context.Context, p app.Project) (o order, err erro
 	if o.parent.Fork != nil {
 		return o, app.Invalid("%s is a fork itself: fork its parent %s instead", o.parent.Name, o.parent.Fork.Parent)
 	}
-	if len(o.apps) == 0 && !p.Fork.Source.Empty {
+	if len(o.apps) == 0 && !p.Fork.Source.Empty && p.Fork.DeveloperID == "" {
 		return o, app.Invalid("the project %.100s has no apps to fork: choose one of those in 'ltc project list'", o.parent.Name)
 	}
 	if err := m.cfg.Deploys.CheckJobs(o.parent.Name, m.cfg.Scheduler.AppNames(o.parent.Name)...); err != nil {
@@ -167,10 +180,9 @@ func (m *Manager) prepare(ctx context.Context, p app.Project) (o order, err erro
 func (m *Manager) makeWay(ctx context.Context, parent, name string) error {
 	const patience = 20 * time.Second
 
-	rec, _ := m.records.Get(name)
-	switch f := m.cfg.Scheduler.Project(name).Fork; {
-	case f == nil || f.Parent != parent || f.IsRemoved():
-	case f.State == app.ForkRemoving, f.State == app.ForkFailed && !rec.Complete:
+	switch p := m.cfg.Scheduler.Project(name); {
+	case p.Fork == nil || p.Fork.Parent != parent || p.Fork.IsRemoved():
+	case m.isReplaceable(p):
 		waiting, cancel := context.WithTimeout(ctx, patience)
 		defer cancel()
 
@@ -322,7 +334,7 @@ var errNotCopied = errors.New("can't copy the data")
 
 // copyData gives the fork its volumes, and returns its project with the record of them.
 func (m *Manager) copyData(ctx context.Context, o order) (app.Project, error) {
-	if o.project.Fork.Source.HasData() {
+	if o.project.Fork.Source.HasData() && len(o.apps) > 0 {
 		o.progress("Copying the data")
 	}
 	copied, err := m.cfg.Data.Fork(ctx, o.project, o.progress)

@@ -25,6 +25,8 @@ func (r *run) canFork(variant string) bool {
 	switch variant {
 	case "create", "rehearse":
 		return true
+	case "dev":
+		return r.isCompose("")
 	case "remove", "password":
 		return r.fork.name != ""
 	}
@@ -56,6 +58,8 @@ func (r *run) useFork(variant string) error {
 			r.fork = forked{name, r.source, mark}
 			err = r.sh("ltc fork %s %s", project, name)
 		}
+	case "dev":
+		err = r.develop(mark)
 	case "refresh":
 		r.fork.marked = mark
 		err = r.sh("ltc fork refresh %s --yes", r.fork.name)
@@ -70,6 +74,26 @@ func (r *run) useFork(variant string) error {
 		return violated(forkFailed, "%v", err)
 	}
 	return errors.Join(err, r.checkFork())
+}
+
+// develop runs 'ltc dev' through an edit, kills it, and runs a local command. Its fork stays, and is reused if it's the run's.
+func (r *run) develop(mark ledger) error {
+	project := r.source.project
+	if name := "dev-admin-" + project; r.fork.name != name || !r.canFork("deploy") {
+		if err := r.removeFork(); err != nil {
+			return err
+		}
+		r.fork = forked{name, r.source, mark}
+	}
+
+	r.write(r.source)
+	r.written = "" // the edit changes it
+	return r.sh(`: >../dev.log; ltc dev --project %s >>../dev.log 2>&1 & dev=$!; trap 'kill -9 $dev || true; cat ../dev.log' EXIT
+deployed() {
+	until [ $(grep -c '^Up to date' ../dev.log) = $1 ]; do kill -0 $dev; if grep -q ^error ../dev.log; then exit 1; fi; sleep 0.2; done
+}
+deployed 1; echo '# edited' >>compose.yaml; deployed 2; kill -9 $dev
+ltc dev --project %[1]s -- sh -c 'test $FORK = yes'`, project)
 }
 
 // removeFork first requires that the steps since the fork's creation have left its records alone.

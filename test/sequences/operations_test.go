@@ -43,7 +43,7 @@ func operations() []operation {
 		{name: "database", variants: strings.Fields("bind import upgrade rollback"), possible: (*run).canUseDatabase, do: (*run).useDatabase},
 		{
 			name:     "fork",
-			variants: strings.Fields("create refresh deploy remove rehearse password"),
+			variants: strings.Fields("create refresh deploy dev remove rehearse password"),
 			possible: (*run).canFork,
 			do:       (*run).useFork,
 		},

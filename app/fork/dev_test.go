@@ -1,0 +1,103 @@
+package fork
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"lattice/app"
+)
+
+func TestDevForkBelongsToAUserAndNotToAName(t *testing.T) {
+	projects := []app.Project{
+		{Name: "shop"},
+		{Name: "dev-ann-shop", Fork: &app.Fork{Parent: "shop", User: "bob"}},
+		{Name: "staging", Fork: &app.Fork{Parent: "shop", User: "ann"}},
+		{Name: "dev-ann-blog", Fork: &app.Fork{Parent: "blog", User: "ann", DeveloperID: "1"}},
+		{Name: "dev2-ann-shop", Fork: &app.Fork{Parent: "shop", User: "ann", DeveloperID: "1"}},
+	}
+	for _, c := range []struct{ about, id, name, want string }{
+		{"the owner", "1", "ann", "dev2-ann-shop"},
+		{"a new user with her name", "3", "ann", ""},
+		{"her token for CI", "1", "ann/ci", ""},
+		{"the creator of an ordinary fork", "2", "bob", ""},
+		{"no user", "", "ann", ""},
+	} {
+		if got, _ := DevFork(app.Principal{ID: c.id, Name: c.name}, "shop", projects); got.Name != c.want {
+			t.Errorf("%s: got %q, want %q", c.about, got.Name, c.want)
+		}
+	}
+}
+
+func TestDevNamesSuitLimitedUsers(t *testing.T) {
+	who := app.Principal{Role: app.RoleEditor, Projects: []string{"shop"}}
+	for _, user := range []string{"ann", "Ann.Lee@example.com/ci", strings.Repeat("a", 100)} {
+		names := DevNames("shop", user)
+		for _, name := range names {
+			if got, err := Name(who, "shop", name); got != name {
+				t.Errorf("%s becomes %q: %v", name, got, err)
+			}
+		}
+		if len(slices.Compact(slices.Sorted(slices.Values(names)))) != len(names) {
+			t.Errorf("a name is there twice: %q", names)
+		}
+	}
+}
+
+func TestRenewed(t *testing.T) {
+	now := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
+	for expiry, want := range map[time.Time]time.Time{
+		{}:                   {},
+		now.Add(time.Hour):   now.AddDate(0, 0, 7),
+		now.AddDate(0, 1, 0): now.AddDate(0, 1, 0),
+	} {
+		if got := Renewed(expiry, now); !got.Equal(want) {
+			t.Errorf("%v: got %v, want %v", expiry, got, want)
+		}
+	}
+}
+
+func statusesNamed(names string) (all []app.Status) {
+	for name := range strings.FieldsSeq(names) {
+		all = append(all, app.Status{App: app.App{Name: name}})
+	}
+	return all
+}
+
+func TestDevParent(t *testing.T) {
+	forks := []app.ForkStatus{{Name: "staging", Fork: app.Fork{Parent: "shop"}}}
+	for _, c := range []struct {
+		about, project, apps string
+		isCompose            bool
+		want                 string
+	}{
+		{about: "not deployed", apps: "other", want: "site"},
+		{about: "chosen", project: "shop", apps: "site", want: "shop"},
+		{about: "in the default project", apps: "site", want: "default"},
+		{about: "in both", apps: "site web.site", want: "site"},
+		{about: "a namesake of a Compose project", apps: "site", isCompose: true, want: "site"},
+		{about: "a fork is chosen", project: "staging", want: "shop"},
+	} {
+		if got := DevParent("site", c.project, c.isCompose, statusesNamed(c.apps), forks); got != c.want {
+			t.Errorf("%s: got %q, want %q", c.about, got, c.want)
+		}
+	}
+}
+
+func TestMainApp(t *testing.T) {
+	database := app.Status{App: app.App{Name: "site.f", AppStatus: app.AppStatus{ServiceTemplate: "postgres"}}}
+	built := app.Status{App: app.App{Name: "api.f", Spec: app.Spec{Image: "cluster/f/api"}}}
+	proxy := app.Status{App: app.App{Name: "proxy.f"}, URLs: []string{"http://proxy"}}
+	for want, apps := range map[string][]app.Status{
+		"":        {database},
+		"web.f":   statusesNamed("cache.f web.f worker.f"),
+		"site.f":  append(statusesNamed("web.f site.f"), built),
+		"api.f":   {proxy, built, database},
+		"proxy.f": append(statusesNamed("cache.f"), proxy),
+	} {
+		if got, found := MainApp("site", apps); got.Name != want || found != (want != "") {
+			t.Errorf("got %q and %v, want %q", got.Name, found, want)
+		}
+	}
+}
