@@ -147,8 +147,10 @@ func (s *shop) runJob() error {
 
 	after, err := s.api.Schedule(s.ctx, before.Name)
 	must(s.t, err)
-	if after.Runs != before.Runs+1 || !after.NextAt.Equal(before.NextAt) {
-		return violated(wrongServices, "a run by hand has changed the schedule from %+v to %+v", before, after)
+	hasRun := after.Runs > before.Runs // it skips the numbers of tasks that an earlier schedule with its name has left
+	if !hasRun || !after.NextAt.Equal(before.NextAt) {
+		return violated(wrongServices, "after a run by hand, the count went from %d to %d, and the next run from %v to %v",
+			before.Runs, after.Runs, before.NextAt, after.NextAt)
 	}
 	return nil
 }

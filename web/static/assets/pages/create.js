@@ -25,7 +25,8 @@ function CreateForm({ fields }) {
   const [variables, setVariables] = useState([]);
   const [project, setProject] = useState(new URLSearchParams(location.search).get('project')); // null: the page isn't about a project
   const short = typed.name.trim();
-  const name = project && short && !short.includes('.') ? `${short}.${project}` : fullName(short);
+  const needsProject = project && project !== 'default' && short && !short.includes('.');
+  const name = needsProject ? `${short}.${project}` : fullName(short);
   const body = {
     values: { ...typed, name },
     env: Object.fromEntries(variables.filter((v) => v.name).map((v) => [v.name.trim(), v.value])),

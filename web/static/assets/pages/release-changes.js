@@ -74,7 +74,7 @@ const dataLabel = ({ only }) =>
 function effectOf({ number }, { steps = [] }, restoresData) {
   const removed = steps.filter((step) => step.action === 'remove').map((step) => shortName(step.app));
   const without = removed.length ? `, without ${new Intl.ListFormat('en-GB').format(removed)}` : '';
-  const data = restoresData ? 'and its data loses what was written since' : 'and its data stays as it is';
+  const data = restoresData ? 'and its data goes back too, without the later writes' : 'and its data stays as it is';
   return `The site runs the code and configuration of release ${number} again${without}, ${data}.`;
 }
 
