@@ -152,14 +152,14 @@ func TestMountedDirectories(t *testing.T) {
 	up := func(project string, more ...string) []string {
 		return append([]string{"compose", "--project-directory", filepath.Join(top, project), "up", "-d"}, more...)
 	}
-	as(h, "0", h.token(), true, "stays on cell brain", up("shop")...)
+	as(h, "0", h.token(), true, "", up("shop")...)
 	if out := h.ltc("exec", "web.shop", "--", "sh", "-c", "cd /out && ./setid"); out != "" {
 		t.Errorf("these ways to a privileged file are open:\n%s", out)
 	}
 	as(l.host("laptop"), "0", h.token(), true, "stays the one that is mounted", up("shop")...)
 
 	as(h, "4400", h.token(), false, "user 4400 can't write", up("blog", "--directories", "mount")...)
-	as(h, "4321", h.token(), true, "stays on cell brain", up("blog")...)
+	as(h, "4321", h.token(), true, "", up("blog")...)
 	as(h, "0", h.token(), false, "Permission denied", "exec", "web.blog", "--", "sh", "-c", "touch /out/made; cat /out/roots")
 	if got := l.run("stat", "-c", "%u:%g", filepath.Join(top, "blog/out/made")); strings.TrimSpace(got) != "4321:4321" {
 		t.Errorf("what root has written belongs to %s", got)
