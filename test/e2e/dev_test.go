@@ -56,6 +56,15 @@ func TestDev(t *testing.T) {
 	laptop.script(laptop.dir, brain.ltc("user", "invite", "ann", "--project", "shop", "-q"))
 
 	t.Run("compose", laptop.on(func(laptop *host) { laptop.developShop(brain) }))
+	t.Run("command before the first deploy", brain.on(func(h *host) {
+		dir := h.folder("early", map[string]string{"Dockerfile": devDockerfile, "Procfile": "web: " + devServer})
+		h.script(dir, "ltc database create db postgres --project early; ltc database bind web db --project early")
+		before := h.stateOf("early")
+		out := h.script(dir, `ltc dev -- sh -c 'psql -XqAt "$DATABASE_URL" -c "SELECT 42"' 2>../early.log || cat ../early.log`)
+		if out != "42\n" || h.stateOf("early") != before {
+			h.t.Errorf("got %q; production was\n%s\nand is\n%s", out, before, h.stateOf("early"))
+		}
+	}))
 
 	for name, c := range map[string]struct {
 		files      map[string]string
