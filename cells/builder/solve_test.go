@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/moby/buildkit/cache"
+	"github.com/moby/buildkit/client"
 )
 
 // engineWithLayer returns an engine whose cache has the given limit in bytes, and holds a layer with a file of 1 MiB.
@@ -48,6 +49,18 @@ func engineWithLayer(t *testing.T, limit int64, isMutable bool) (e *engine, laye
 	committed, err := writable.Commit(ctx)
 	must(err)
 	must(committed.Finalize(ctx))
+
+	// Finalize removes the writable layer's record in a goroutine, which must not meet the caller's virtual time.
+	// That goroutine holds the cache's lock until it ends, and DiskUsage waits for the lock.
+	for {
+		if _, exists := e.worker.MetadataStore.Get(writable.ID()); !exists {
+			break
+		}
+		time.Sleep(time.Millisecond)
+	}
+	_, err = e.worker.CacheMgr.DiskUsage(ctx, client.DiskUsageInfo{})
+	must(err)
+
 	return e, committed, file
 }
 
