@@ -11,6 +11,7 @@ const (
 	Protocol6          PeerProtocol = 6               // version 0.3.0
 	ArchiveProtocol    PeerProtocol = 7               // cells know background sessions, ArchiveDir and VolumePart
 	S3KeyProtocol                   = ArchiveProtocol // brains use a stored access key for backups; it came with the same version
+	RequestsProtocol                = ArchiveProtocol // brains search the access log by the fields of requests
 
 	OldestProtocol  = Protocol6 // older peers are refused
 	CurrentProtocol = ArchiveProtocol

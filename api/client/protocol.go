@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"lattice/api"
 	"lattice/app"
@@ -43,5 +44,17 @@ func (c *Client) explainRefusal(ctx context.Context, to api.Target, refusal erro
 	if err := c.CheckProtocol(ctx); errors.Is(err, app.ErrConflict) {
 		return err
 	}
+
+	text := strings.TrimSuffix(refusal.Error(), ": check its spelling") // 0.3.0 has no codes for these two
+	mayBeNew := strings.HasPrefix(text, "unknown API path ") || strings.HasPrefix(text, "unknown field ")
+	if mayBeNew && c.Lacks(ctx, app.CurrentProtocol) {
+		return api.Errorf(refusal, "the brain at %s is too old for this: upgrade it (%s)", c.URL(), text)
+	}
 	return refusal
+}
+
+// Lacks reports whether the brain is known to have a protocol before p.
+func (c *Client) Lacks(ctx context.Context, p app.PeerProtocol) bool {
+	info, err := c.Info(ctx)
+	return err == nil && info.Protocol < p
 }

@@ -65,3 +65,15 @@ func TestSupportedBrainIsAskedForItsProtocolOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestPreviousVersionIsCalledTooOld(t *testing.T) {
+	for _, p := range []app.PeerProtocol{app.CurrentProtocol - 1, app.CurrentProtocol} {
+		c, _, _ := brainWithProtocol(t, p, "not_found")
+		for text, mayBeNew := range map[string]bool{`unknown API path "/x"`: true, `unknown field "dev"`: true, `app "x" not found`: false} {
+			err := c.explainRefusal(t.Context(), api.CreateFork.Target, api.Errorf(app.ErrNotFound, "%s", text))
+			if strings.Contains(err.Error(), "too old") != (mayBeNew && p < app.CurrentProtocol) || !errors.Is(err, app.ErrNotFound) {
+				t.Errorf("protocol %d, %s: got %v", p, text, err)
+			}
+		}
+	}
+}
