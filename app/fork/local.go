@@ -2,6 +2,7 @@ package fork
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -43,6 +44,7 @@ type Local struct {
 	Own      Setup                      // of the fork
 	Parent   Setup                      // of production
 	Services map[string]app.ServiceSpec // those that App is bound to, by ServiceBinding.Service
+	Shell    []string                   // the variables that the command would have anyway, as NAME=value
 
 	// Open returns the port at Loopback on which a tunnel listens, or 0 if it can't be opened. It's called once for each tunnel.
 	Open func(Tunnel) int
@@ -51,8 +53,17 @@ type Local struct {
 // A LocalEnv has the variables of a Local. The lists are sorted names.
 type LocalEnv struct {
 	Values    map[string]string
-	Inherited []string // they have the parent's values
+	Inherited []string // they have the parent's values, or a part of them; those of Local.Shell count too
 	LeftOut   []string // they only suit a container
+
+	// Foreign has a digest of each variable that another editor may have chosen, by name. It doesn't depend on the ports of tunnels.
+	// Many programs run what a variable names, and no list has all such variables. So the user has to approve of these.
+	Foreign map[string]string
+}
+
+// Unapproved returns the sorted names in e.Foreign that an earlier Foreign lacks, or has with another value.
+func (e LocalEnv) Unapproved(approved map[string]string) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(e.Foreign)), func(name string) bool { return approved[name] == e.Foreign[name] })
 }
 
 // Env returns the variables of the fork and its app, with tunnels in place of the addresses of the fork's apps. An address without a
@@ -70,11 +81,13 @@ func (l Local) Env() (LocalEnv, error) {
 		}
 	}
 
-	env := LocalEnv{Values: map[string]string{}}
+	env := LocalEnv{Values: map[string]string{}, Foreign: map[string]string{}}
 	for _, name := range slices.Sorted(maps.Keys(raw)) {
 		if isOfContainer(name) {
 			env.LeftOut = append(env.LeftOut, name)
 			delete(raw, name)
+		} else if !l.isTrusted(name, raw[name]) {
+			env.Foreign[name] = fmt.Sprintf("%x", sha256.Sum256([]byte(raw[name])))
 		}
 	}
 
@@ -97,7 +110,8 @@ func (l Local) Env() (LocalEnv, error) {
 			return LocalEnv{}, fmt.Errorf("the variable %s of %s: %w", name, l.App.Name, err)
 		}
 		env.Values[name] = expanded[0]
-		if value, isSet := raw[name]; isSet && value == expanded[0] && l.isInherited(name, value) {
+		hasMoreThanTunnels := raw[name] == expanded[0] || r.hasForeignParts(expanded[0])
+		if hasMoreThanTunnels && l.isInherited(name, raw[name]) {
 			env.Inherited = append(env.Inherited, name)
 		}
 	}
@@ -108,9 +122,28 @@ func (l Local) Env() (LocalEnv, error) {
 	hasOwnCredentials := func(s app.ServiceSpec) bool { return s.Template == "" && len(s.Credentials) > 0 }
 	if slices.ContainsFunc(slices.Collect(maps.Values(l.Services)), hasOwnCredentials) {
 		env.Inherited = append(env.Inherited, "VCAP_SERVICES")
-		slices.Sort(env.Inherited)
 	}
+
+	for _, pair := range l.Shell {
+		name, value, _ := strings.Cut(pair, "=")
+		if _, isReplaced := env.Values[name]; !isReplaced && !isOfContainer(name) && l.isInherited(name, value) {
+			env.Inherited = append(env.Inherited, name)
+		}
+	}
+	slices.Sort(env.Inherited)
 	return env, nil
+}
+
+// isTrusted reports whether a variable's value is harmless, or is known to be the choice of the user or an admin. Nobody knows who has
+// set a variable of an app, or the values that the parent has for new forks.
+func (l Local) isTrusted(name, value string) bool {
+	if name == "PORT" || name == app.CommitVariable { // they change often
+		return strings.Trim(value, "0123456789abcdef") == ""
+	}
+
+	v, isStored := l.Own.Variables.Values[name]
+	isFromSettings := v.OfFork && !v.UpdatedAt.After(l.Fork.Fork.CreatedAt)
+	return isStored && v.Value == value && !v.Foreign && !isFromSettings
 }
 
 func (l Local) service(name string) (app.ServiceSpec, error) { return l.Services[name], nil }
@@ -199,6 +232,12 @@ func (r *rewriter) tunnel(host string, port int, isSamePort bool) int {
 		r.opened[t] = r.open(t)
 	}
 	return r.opened[t]
+}
+
+// hasForeignParts reports whether a value with tunnels may also name another host, or is a document that may have keys.
+func (r *rewriter) hasForeignParts(value string) bool {
+	isOtherHost := func(match []string) bool { return match[1] != Loopback && strings.Contains(match[1], ".") }
+	return strings.ContainsAny(value, "{\n") || slices.ContainsFunc(r.address.FindAllStringSubmatch(value, -1), isOtherHost)
 }
 
 func (r *rewriter) primaryPort(host string) int { return cmp.Or(r.hosts[host].KnownPorts()...) }

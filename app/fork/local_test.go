@@ -130,6 +130,41 @@ func TestLocalNamesProductionsValues(t *testing.T) {
 	}
 }
 
+func TestLocalNamesWhatTunnelsDoNotReplace(t *testing.T) {
+	const production = `DB=postgres://db/app | PEERS=db:9092,kafka.example.com:9092 | JSON={"db": "db:5432", "key": "x"}`
+	l := localWith(t, variablesIn(production))
+	l.Parent.Apps = []app.Status{{App: app.App{Spec: app.Spec{Env: variablesIn(production + " | KEY=sk_live_123 | HOME=/home/ann")}}}}
+	l.Shell = []string{"EXPORTED=sk_live_123", "DB=sk_live_123", "HOME=/home/ann", "KEY=sk_test_123"}
+
+	if env, err := l.Env(); err != nil || !slices.Equal(env.Inherited, []string{"EXPORTED", "JSON", "PEERS"}) {
+		t.Errorf("got %q and %v", env.Inherited, err)
+	}
+}
+
+func TestLocalVariablesOfOthersNeedApproval(t *testing.T) {
+	l := localWith(t, variablesIn("MAKEFLAGS=x | MINE=x | REPLACED=other | PORT=8080 | DB=postgres://db/app | LD_PRELOAD=x"))
+	l.Own.Variables.Values = map[string]app.Variable{
+		"MINE":        {Value: "x"},
+		"REPLACED":    {Value: "x"},
+		"PAGER":       {Value: "x", Foreign: true},
+		"OF_SETTINGS": {Value: "x", OfFork: true, UpdatedAt: l.Fork.Fork.CreatedAt},
+		"SET_AGAIN":   {Value: "x", OfFork: true, UpdatedAt: time.Unix(2000, 0)},
+	}
+	first, err := l.Env()
+	if got := fmt.Sprint(first.Unapproved(nil), err); got != "[DB MAKEFLAGS OF_SETTINGS PAGER REPLACED] <nil>" {
+		t.Errorf("at first: got %s", got)
+	}
+
+	l.Open = func(Tunnel) int { return 1 }
+	l.App.Env["MAKEFLAGS"] = "changed"
+	l.App.Env["PORT"] = "$(id)"
+	l.App.Env["EMPTY"] = ""
+	next, err := l.Env()
+	if got := fmt.Sprint(next.Unapproved(first.Foreign), err); got != "[EMPTY MAKEFLAGS PORT] <nil>" {
+		t.Errorf("after changes: got %s", got)
+	}
+}
+
 func FuzzLocalAddresses(f *testing.F) {
 	for _, seed := range []string{"postgres://u:p@db:5432/db", "host=db port=1", "://redis", "Port=99999999999999999999;Server=db", "db:80@"} {
 		f.Add(seed)

@@ -44,6 +44,7 @@ still have production's values are named first. The exit code is the command's.`
 
 	cmd.Flags().SetInterspersed(false)
 	cmd.Flags().StringVarP(&d.app, "app", "a", "", "give the command the variables of the app `NAME` (default: the one with your code)")
+	cmd.Flags().BoolVarP(&d.yes, "yes", "y", false, "give the command new variables without asking, even if another editor may have set them")
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, command []string) error {
 		d.brain = c
 		switch {
@@ -62,6 +63,7 @@ type devCmd struct {
 	st    *cmdutil.Streams
 	brain *client.Client
 	app   string
+	yes   bool
 
 	// Set by locate:
 	dir       string // absolute

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"syscall"
 
+	"lattice/api"
 	"lattice/app"
 	"lattice/app/fork"
 	"lattice/cli/cmdutil"
@@ -50,6 +51,7 @@ func (d *devCmd) runLocally(ctx context.Context, command []string) error {
 	defer stop()
 	background.Go(func() { d.keepAwake(lasting) })
 
+	local.Shell = os.Environ()
 	local.Open = func(t fork.Tunnel) int { return d.openTunnel(lasting, &background, t, local.Own.Apps) }
 	env, err := local.Env()
 	if err != nil {
@@ -63,16 +65,54 @@ func (d *devCmd) runLocally(ctx context.Context, command []string) error {
 			"'%s env set --project %s NAME=VALUE' changes one in your fork.",
 			d.st.Err.Sanitize(strings.Join(env.Inherited, ", ")), d.st.Program, d.fork.Name)
 	}
+	if err := d.approve(ctx, local.App.Name, env); err != nil {
+		return err
+	}
 
 	cmd := exec.Command(command[0], command[1:]...)
 	cmd.Stdin = d.st.In
 	cmd.Stdout = d.st.Out.W
 	cmd.Stderr = d.st.Err.W
-	cmd.Env = os.Environ()
+	cmd.Env = local.Shell
 	for name, value := range env.Values { // they win over the shell's, which may be production's
 		cmd.Env = append(cmd.Env, name+"="+value)
 	}
 	return runWithSignals(ctx, cmd)
+}
+
+// approve asks before the command gets variables that are new to this machine, if another editor may have chosen them.
+func (d *devCmd) approve(ctx context.Context, appName string, env fork.LocalEnv) error {
+	saved, _ := cmdutil.CurrentTarget() // the client has reported any error
+	names := env.Unapproved(saved.Approved[appName])
+	if len(names) == 0 {
+		return nil
+	}
+
+	if !d.yes && d.mayHaveEditors(ctx) {
+		effect := fmt.Sprintf("give your command new or changed variables that any editor of %s can set, and that can make it run "+
+			"their code: %s", d.parent, d.st.Err.Sanitize(strings.Join(names, ", ")))
+		hint := fmt.Sprintf("if you expect them, run '%s dev --yes -- COMMAND'", d.st.Program)
+		if err := d.st.ConfirmEffect(effect, hint); err != nil {
+			return err
+		}
+	}
+
+	err := cmdutil.ChangeSavedTarget(func(t *cmdutil.Target) {
+		if t.Approved == nil {
+			t.Approved = map[string]map[string]string{}
+		}
+		t.Approved[appName] = env.Foreign
+	})
+	if err != nil {
+		d.st.Warn("can't remember that you have approved of the variables: %v", err)
+	}
+	return nil
+}
+
+// mayHaveEditors reports whether anybody but admins may be able to change the fork. Only admins can list the users.
+func (d *devCmd) mayHaveEditors(ctx context.Context) bool {
+	users, err := d.brain.Users(ctx)
+	return err != nil || api.HasEditors(users, d.parent) || api.HasEditors(users, d.fork.Name)
 }
 
 // describeLocal asks the cluster for all that the command's variables depend on. A fork without apps first gets the directory.

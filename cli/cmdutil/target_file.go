@@ -36,6 +36,8 @@ type Target struct {
 
 	Deployed map[string]string `json:"deployed,omitempty"` // NAME.PROJECT as which 'ltc deploy' last deployed a directory, by its path
 
+	Approved map[string]map[string]string `json:"approved,omitempty"` // the last fork.LocalEnv.Foreign that 'ltc dev' has used, by app
+
 	StartCommand string `json:"start_command,omitempty"` // the shell command that starts the brain, if that is on this machine
 
 	SudoDigest string `json:"sudo_digest,omitempty"` // identifies the token that package sudouser saved; empty: the user made the target
@@ -118,6 +120,7 @@ func SaveTarget(name string, t Target) error {
 	if old := ts.Targets[name]; old.URL == t.URL {
 		t.Project = old.Project
 		t.Deployed = old.Deployed
+		t.Approved = old.Approved
 		t.StartCommand = cmp.Or(t.StartCommand, old.StartCommand)
 	}
 	ts.Current = name

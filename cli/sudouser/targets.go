@@ -18,6 +18,7 @@ func add(targets map[string]cmdutil.Target, t cmdutil.Target) string {
 	if old := targets[name]; old.CA == t.CA { // a new cluster has none of the old one's projects
 		t.Project = old.Project
 		t.Deployed = old.Deployed
+		t.Approved = old.Approved
 		t.StartCommand = cmp.Or(t.StartCommand, old.StartCommand)
 	}
 

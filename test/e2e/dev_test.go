@@ -136,6 +136,8 @@ func (h *host) developShop(brain *host) {
 	brain.asleep("db." + fork)
 	brain.asleep("web." + fork)
 
+	has(t, h.script(dir, "ltc dev -- true || true"), "any editor of shop can set", "PAGES_URL")
+	h.script(dir, "ltc dev --yes -- true")
 	h.script(dir, "export DATABASE_URL=postgres://production; "+fmt.Sprintf(inFork, "INSERT INTO orders VALUES (10)"))
 	got := h.script(dir, fmt.Sprintf(inFork, allOrders)+";"+fmt.Sprintf(inShop, allOrders))
 	if got != "11\n1\n" {
@@ -147,7 +149,7 @@ func (h *host) developShop(brain *host) {
 	s = h.develop(dir, fork)
 	has(t, brain.visitFork(fork, "http://web-"+fork+"."+domain), "edited meanwhile")
 	has(t, h.script(dir, fmt.Sprintf(inFork, allOrders)), "11")
-	has(t, brain.script(dir, fmt.Sprintf(inFork, allOrders)+"; ltc fork list"), "1\n", "dev-admin-shop")
+	has(t, brain.script(dir, "ltc dev --yes -- true; "+fmt.Sprintf(inFork, allOrders)+"; ltc fork list"), "1\n", "dev-admin-shop")
 
 	if now := brain.stateOf("shop"); now != before {
 		t.Errorf("production was\n%s\nand is\n%s", before, now)
@@ -170,6 +172,11 @@ func (h *host) runLocalCommands(dir string) {
 	out = h.script(dir, `ltc env set --project dev-ann-shop MAIL_KEY=test >/dev/null 2>&1; ltc dev -- sh -c 'echo key=$MAIL_KEY'`)
 	if !strings.Contains(out, "key=test") || strings.Contains(out, "production's values") {
 		h.t.Errorf("with a value for the fork:\n%s", out)
+	}
+
+	out = h.script(dir, "ltc update web.dev-ann-shop -e PAGER=evil >/dev/null 2>&1; ltc dev -- echo has run || true; ltc dev --yes -- true")
+	if !strings.Contains(out, "their code: PAGER\n") || strings.Contains(out, "has run") {
+		h.t.Errorf("with a new variable:\n%s", out)
 	}
 
 	// The tunnel outlasts the signal.

@@ -93,7 +93,7 @@ deployed() {
 	until [ $(grep -c '^Up to date' ../dev.log) = $1 ]; do kill -0 $dev; if grep -q ^error ../dev.log; then exit 1; fi; sleep 0.2; done
 }
 deployed 1; echo '# edited' >>compose.yaml; deployed 2; kill -9 $dev
-ltc dev --project %[1]s -- sh -c 'test $FORK = yes'`, project)
+ltc dev --project %[1]s --yes -- sh -c 'test $FORK = yes'`, project)
 }
 
 // removeFork first requires that the steps since the fork's creation have left its records alone.
