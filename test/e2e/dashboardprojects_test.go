@@ -91,6 +91,9 @@ func (b *browser) review(name string) {
 		if eval[bool](b, "document.documentElement.scrollWidth > innerWidth") {
 			b.t.Errorf("%s, %s: the page is wider than the window", name, v.kind)
 		}
+		if v.kind == "phone" && eval[bool](b, "[...document.querySelectorAll('.stacked')].some(t => t.scrollWidth > t.parentNode.clientWidth)") {
+			b.t.Errorf("%s: a stacked table scrolls sideways on a phone", name)
+		}
 		if dir != "" {
 			b.picture(filepath.Join(dir, name+"-"+v.kind+".png"))
 		}

@@ -31,7 +31,7 @@ const Row = ({ k }) =>
     <td class="wrap">
       <b>${k.name}</b>
       <div class="muted small">
-        Left by the ${k.origin.replace('_', ' ')} of
+        Left by the ${k.origin === 'version_change' ? 'upgrade, restore or rollback' : k.origin} of
         ${k.from}${k.at && `, ${moment(k.at)}`}${k.image && `, with the data of ${k.image}`}
       </div>
       ${mayChange() && html`<${Choices} k=${k} />`}

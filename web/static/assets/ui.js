@@ -360,9 +360,10 @@ export function AsList({ list, state, empty, children }) {
 }
 
 // Table is a table that scrolls sideways if it must. It leaves out columns that are false.
-export function Table({ label, columns, children }) {
+// On a phone, a stacked table wraps each row's cells instead, and shows their data-label in place of the header.
+export function Table({ label, columns, stacked = false, children }) {
   return html`<div class="card scroll" tabindex="0" role="region" aria-label=${label}>
-    <table>
+    <table class=${stacked ? 'stacked' : undefined}>
       <thead>
         <tr>
           ${columns.map((title) => title && html`<th>${title}</th>`)}

@@ -58,7 +58,7 @@ export function Deploys({ project, last }) {
   const current = currentReleases(list);
   const hasActions = mayChange() && !last;
   const columns = ['Release', 'State', 'Started', 'By', hasActions && html`<span class="sr">Actions</span>`];
-  const table = html`<${Table} label="Releases" columns=${columns}>
+  const table = html`<${Table} label="Releases" stacked columns=${columns}>
     ${list
       .slice(0, last)
       .map(

@@ -53,7 +53,7 @@ function Hosts({ hosts, reload }) {
   const lacksCertificate = hosts.some((entry) => entry.certificate.source === 'none');
   const actions = mayChange() && html`<span class="sr">Actions</span>`;
   return html`<div class="stack fit tight">
-    <${Table} label="Host names" columns=${['Host name', 'Service', 'DNS', 'Certificate', actions]}>
+    <${Table} label="Host names" stacked columns=${['Host name', 'Service', 'DNS', 'Certificate', actions]}>
       ${hosts.map((entry) => html`<${Host} key=${entry.app + entry.url} ...${{ entry, hosts, reload }} />`)}
     <//>
     ${

@@ -70,7 +70,11 @@ function Lists({ project, settings, loadSettings }) {
       }
       ${
         listed.length > 0 &&
-        html`<${Table} label="Forks" columns=${['Fork', 'State', 'Address', 'Expires', mayChange() && actionsColumn()]}>
+        html`<${Table}
+          label="Forks"
+          stacked
+          columns=${['Fork', 'State', 'Address', 'Expires', mayChange() && actionsColumn()]}
+        >
           ${listed.map((fork) => html`<${Row} key=${fork.name} fork=${fork} load=${load} />`)}
         <//>`
       }
@@ -94,7 +98,7 @@ function Row({ fork, load }) {
           : '–'
       }
     </td>
-    <td>${expiry(fork)}</td>
+    <td data-label="Expires">${expiry(fork)}</td>
     ${mayChange() && html`<td class="right nowrap"><${Actions} kind="quiet" fork=${fork} load=${load} removed=${load} /></td>`}
   </tr>`;
 }

@@ -51,6 +51,7 @@ export function Previews({ project, forks, settings, loadSettings }) {
       previews?.length > 0 &&
       html`<${Table}
         label="Previews"
+        stacked
         columns=${['Branch', 'State', 'Address', 'Expires', mayChange() && actionsColumn()]}
       >
         ${previews.map(
@@ -103,7 +104,7 @@ function Row({ preview, fork, load }) {
       ${urls.map((url) => html`<div><${Link} url=${url} /></div>`)}
       ${fork && urls.length ? html`<${ForkLogin} key=${fork.created_at} fork=${fork} />` : '–'}
     </td>
-    <td>${fork ? expiry(fork) : '–'}</td>
+    <td data-label="Expires">${fork ? expiry(fork) : '–'}</td>
     ${mayChange() && html`<td class="right nowrap"><${Actions} preview=${preview} fork=${fork} load=${load} /></td>`}
   </tr>`;
 }

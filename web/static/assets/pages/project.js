@@ -114,7 +114,7 @@ function Services({ apps }) {
   };
   return html`<div class="stack fit">
     ${related && apps.length <= MAX_DRAWN && html`<${Graph} needs=${new Map(drawn.map(needsOf))} box=${box} />`}
-    <${Table} label="Services" columns=${['Service', 'State', 'Address', related && 'Depends on', 'Image']}>
+    <${Table} label="Services" stacked columns=${['Service', 'State', 'Address', related && 'Depends on', 'Image']}>
       ${rows.map(([a, needs]) => html`<${Service} key=${a.spec.name} a=${a} needs=${related && needs} />`)}
     <//>
     ${services.length > MAX_LISTED && html`<p class="muted">The first ${MAX_LISTED} of ${services.length}.</p>`}
@@ -137,7 +137,7 @@ function Service({ a, needs }) {
     </td>
     ${
       needs &&
-      html`<td class="nowrap">
+      html`<td class="nowrap" data-label="Depends on">
         ${[...needs].map(
           ([name, remark]) =>
             html`<div>${shortName(name)} ${remark && html`<span class="muted">(${remark})</span>`}</div>`,
@@ -145,7 +145,7 @@ function Service({ a, needs }) {
         ${!needs.size && '–'}
       </td>`
     }
-    <td>
+    <td data-label="Image">
       <code class="clip" title=${spec.image}>${spec.origin?.image ?? spec.image}</code><${Follows} spec=${spec} />
     </td>
   </tr>`;

@@ -129,7 +129,7 @@ export function ProjectSchedules({ project }) {
 
 function ScheduleTable({ list = [], nameOf = (name) => name, done }) {
   const columns = ['Schedule', 'When', 'Runs', mayChange() && html`<span class="sr">Actions</span>`];
-  return html`<${Table} label="Schedules" columns=${columns}>
+  return html`<${Table} label="Schedules" stacked columns=${columns}>
     ${list.map((s) => html`<${Row} key=${s.name} s=${s} name=${nameOf(s.name)} done=${done} />`)}
   <//>`;
 }
