@@ -83,9 +83,14 @@ func (r Routers) URL(a *App, route Route) string {
 func (r Routers) PrimaryURL(a *App) string { return r.URL(a, a.PrimaryRoute(r.Domain)) }
 
 // URLs returns a URL for each route of an app, with the primary URL first. It leaves out the second default route of the primary port,
-// which reaches the same port. The result is never nil.
+// which reaches the same port, and the default routes of a database with a published port. The result is never nil.
 func (r Routers) URLs(s *Status) []string {
 	defaults := s.DefaultRoutes()
+	isPublishedDatabase := len(s.App.PortRoutes) > 0 && leadOnlyToDatabases(defaults)
+	if isPublishedDatabase && s.App.HasDefaultRoutes() {
+		return []string{}
+	}
+
 	routes := s.App.Routes
 	if s.App.HasDefaultRoutes() {
 		routes = defaults
@@ -101,6 +106,16 @@ func (r Routers) URLs(s *Status) []string {
 		}
 	}
 	return urls
+}
+
+// nonHTTPDatabasePorts are the standard ports of SQL Server, Oracle, MySQL, PostgreSQL, Redis, Memcached, MongoDB and MySQL's X Protocol.
+var nonHTTPDatabasePorts = []int{1433, 1521, 3306, 5432, 6379, 11211, 27017, 33060}
+
+// leadOnlyToDatabases reports whether an app with these default routes has ports, and no browser can use any of them.
+func leadOnlyToDatabases(defaults []Route) bool {
+	byPort := defaults[1:]
+	mayServeHTTP := func(r Route) bool { return !slices.Contains(nonHTTPDatabasePorts, r.Port) }
+	return len(byPort) > 0 && !slices.ContainsFunc(byPort, mayServeHTTP)
 }
 
 // PrimaryRoute returns the route of a's primary URL. That is the route of its default host if all others are wildcards.

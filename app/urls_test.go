@@ -66,6 +66,32 @@ func TestURLs(t *testing.T) {
 	}
 }
 
+func TestURLsOfPublishedDatabases(t *testing.T) {
+	published := app.Routing{PortRoutes: []app.PortRoute{{Protocol: app.TCP}}}
+	withHost := published
+	withHost.Routes = []app.Route{{Host: "a.com"}}
+	for _, c := range []struct {
+		name    string
+		routing app.Routing
+		ports   []int
+		want    int
+	}{
+		{"PostgreSQL", published, []int{5432}, 0},
+		{"MySQL", published, []int{3306, 33060}, 0},
+		{"a web server", published, []int{8080}, 1},
+		{"a database with a console", published, []int{8080, 6379}, 2},
+		{"unknown ports", published, nil, 1},
+		{"a route that the user has asked for", withHost, []int{5432}, 1},
+		{"no published port", app.Routing{}, []int{5432}, 1},
+	} {
+		s := app.Status{App: app.App{Name: "db", Routing: c.routing}}
+		s.App.Ports = c.ports
+		if got := (app.Routers{Domain: "lab.org"}).URLs(&s); got == nil || len(got) != c.want {
+			t.Errorf("%s: got %#v, want %d URLs", c.name, got, c.want)
+		}
+	}
+}
+
 func TestRedirectHost(t *testing.T) {
 	for routes, want := range map[string]string{
 		"www.a.com,redirect web-shop a.com":            "[a.com  ]",
