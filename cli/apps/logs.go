@@ -104,11 +104,27 @@ ltc logs --project shop --summary --since 12h`, "ltc", st.Program),
 			st.Warn("the brain is too old to search requests, so --where only finds JSON lines: upgrade it")
 		}
 		if err := read(cmd.Context()); err != nil {
-			return fmt.Errorf("logs of %s: %w", t.App, err)
+			return withScheduleHint(cmd.Context(), st, b, names, fmt.Errorf("logs of %s: %w", t.App, err))
 		}
 		return nil
 	}
 	return cmd
+}
+
+// withScheduleHint returns the error of reading the logs of names. If one of them is a schedule, it says where that has its logs.
+func withScheduleHint(ctx context.Context, st *cmdutil.Streams, b *client.Client, names []string, err error) error {
+	if !errors.Is(err, app.ErrNotFound) {
+		return err
+	}
+
+	for _, name := range names {
+		if _, missing := b.Schedule(ctx, name); missing == nil {
+			hint := fmt.Sprintf("%[2]s is a schedule: '%[1]s schedule show %[2]s' lists its tasks, and '%[1]s logs TASK' shows the output of one",
+				st.Program, name)
+			return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: err, Hint: hint}
+		}
+	}
+	return err
 }
 
 // selectLogs lets t read the logs of names, or of the project if there are none.

@@ -100,7 +100,7 @@ If some of that data can't go back, nothing is rolled back until you name the pa
 			a, err = b.Rollback(cmd.Context(), args[0], revision)
 		}
 		if err != nil {
-			return fmt.Errorf("roll back %s: %w", args[0], err)
+			return withRevisionsHint(cmd.Context(), st, b, args[0], fmt.Errorf("roll back %s: %w", args[0], err))
 		}
 
 		if restore {
@@ -114,6 +114,19 @@ If some of that data can't go back, nothing is rolled back until you name the pa
 		return awaitRollout(cmd.Context(), st, b, a, w, resultPrinter(st, *out))
 	}
 	return cmd
+}
+
+// withRevisionsHint returns the error of a rollback. If the app exists, but something else doesn't, it points to the app's revisions.
+func withRevisionsHint(ctx context.Context, st *cmdutil.Streams, b *client.Client, name string, err error) error {
+	if _, remedies := app.SplitRemedies(err); !errors.Is(err, app.ErrNotFound) || len(remedies) > 0 {
+		return err
+	}
+	if _, missing := b.App(ctx, name); missing != nil {
+		return err
+	}
+
+	hint := fmt.Sprintf("'%s app revisions %s' lists its revisions", st.Program, name)
+	return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: err, Hint: hint}
 }
 
 // printRestoredData says where the data of an app is back at.

@@ -137,7 +137,7 @@ func (r *Runner) adviseOnData(l *runningRelease) {
 	needsRestore := slices.ContainsFunc(rec.Apps, func(name string) bool { return mayHaveMigrated(r.appNow(name), rec) })
 	if rec.Snapshot.Name != "" && needsRestore {
 		l.printf("A migration isn't undone. 'ltc rollback --project %s --restore-data' restores the data from before release %d, "+
-			"and keeps what was written since.", rec.Project, undoneWith(rec, r.recordsOf(rec.Project))[0].Number)
+			"and sets aside what was written since.", rec.Project, undoneWith(rec, r.recordsOf(rec.Project))[0].Number)
 	}
 }
 

@@ -1,8 +1,10 @@
 package deploys
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 
 	"lattice/internal/lazy"
 )
@@ -35,4 +37,21 @@ func missingVariables(output string, set map[string]string) (names []string) {
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
+}
+
+// adviseOnMissing returns lines to append to an error, which say how a project gets the variables with these names. It returns "" for none.
+func adviseOnMissing(project string, names []string) string {
+	if len(names) == 0 {
+		return ""
+	}
+
+	advice := fmt.Sprintf("\nIt seems to lack a variable: run 'ltc env set --project %s %s=VALUE', and deploy again.",
+		project, strings.Join(names, "=VALUE "))
+	for _, name := range names {
+		if name == "DATABASE_URL" || name == "REDIS_URL" {
+			advice += fmt.Sprintf("\nIf the database runs in Lattice, don't set %s: run 'ltc database bind APP DATABASE --project %s'.",
+				name, project)
+		}
+	}
+	return advice
 }

@@ -25,3 +25,17 @@ func TestMissingVariables(t *testing.T) {
 		}
 	}
 }
+
+func TestAdviseOnMissing(t *testing.T) {
+	const set = "\nIt seems to lack a variable: run 'ltc env set --project shop "
+	for names, want := range map[string]string{
+		"":            "",
+		"API_KEY A_B": set + "API_KEY=VALUE A_B=VALUE', and deploy again.",
+		"DATABASE_URL": set + "DATABASE_URL=VALUE', and deploy again.\n" +
+			"If the database runs in Lattice, don't set DATABASE_URL: run 'ltc database bind APP DATABASE --project shop'.",
+	} {
+		if got := adviseOnMissing("shop", strings.Fields(names)); got != want {
+			t.Errorf("%s: got %q, want %q", names, got, want)
+		}
+	}
+}

@@ -235,9 +235,5 @@ func (c *child) variablesAdvice(err error) string {
 	if m := requiredVariable().FindStringSubmatch(err.Error()); m != nil {
 		names = m[1:]
 	}
-	if len(names) == 0 {
-		return ""
-	}
-	return fmt.Sprintf("\nIt seems to lack a variable: run 'ltc env set --project %s %s=VALUE', and deploy again.",
-		c.Deploy.Project, strings.Join(names, "=VALUE "))
+	return adviseOnMissing(c.Deploy.Project, names)
 }
