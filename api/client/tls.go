@@ -83,7 +83,7 @@ func verifyEither(t *tls.Config, cfg Config, roots func([]*x509.Certificate) []*
 	return nil
 }
 
-// isTrustedBySystem reports whether the system's CAs vouch for a chain, leaf first, as that of a host.
+// isTrustedBySystem reports whether the system's CAs vouch for a host's chain of certificates, leaf first.
 func isTrustedBySystem(chain []*x509.Certificate, host string) bool {
 	opts := x509.VerifyOptions{DNSName: host, Intermediates: x509.NewCertPool()}
 	for _, cert := range chain[1:] {

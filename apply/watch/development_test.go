@@ -75,7 +75,7 @@ func TestEachEditOfADirectoryCountsOnce(t *testing.T) {
 	page := filepath.Join(dir, "index.html")
 	events := []string{dir, page, filepath.Join(dir, "a temporary file that is gone")}
 	edit(t, page)
-	if first, second := r.take(events), r.take(events); len(first) != 1 || first[0] != page || len(second) > 0 {
+	if first, second := r.claimChanges(events), r.claimChanges(events); len(first) != 1 || first[0] != page || len(second) > 0 {
 		t.Errorf("got %q, and then %q", first, second)
 	}
 }

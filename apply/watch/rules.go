@@ -205,8 +205,8 @@ func stampOf(name string) fileStamp {
 	}
 }
 
-// take returns those of the changed paths that the rule has to act on. The caller must do so.
-func (r *watchRule) take(changed []string) (paths []string) {
+// claimChanges returns the changed paths that the rule has to act on, and records them as handled.
+func (r *watchRule) claimChanges(changed []string) (paths []string) {
 	for _, name := range changed {
 		if applies, _ := r.matches(name); !applies {
 			continue

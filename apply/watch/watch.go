@@ -103,7 +103,7 @@ func watchRules(rules []*watchRule) (*fileEvents, error) {
 func match(rules []*watchRule, changed []string) map[*watchRule][]string {
 	matched := map[*watchRule][]string{}
 	for _, r := range rules {
-		if paths := r.take(changed); len(paths) > 0 {
+		if paths := r.claimChanges(changed); len(paths) > 0 {
 			matched[r] = paths
 		}
 	}

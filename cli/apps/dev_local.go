@@ -201,7 +201,7 @@ func (d *devCmd) openTunnel(ctx context.Context, background *sync.WaitGroup, t f
 		d.st.Warn("there is no tunnel to %s: %v; with a variable for its port, such as DB_PORT beside DB_HOST, any port will do", short, err)
 		return 0
 	}
-	d.st.Info("%s leads to port %d of %s.", ln.Addr(), t.Port, t.App)
+	d.st.Info("%s forwards to port %d of %s.", ln.Addr(), t.Port, t.App)
 
 	i := slices.IndexFunc(apps, func(s app.Status) bool { return s.App.Name == t.App })
 	in := execTarget{brain: d.brain, name: t.App, index: firstRunning(apps[i])}

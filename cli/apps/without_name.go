@@ -102,7 +102,7 @@ func databaseMeant(cmd *cobra.Command, st *cmdutil.Streams, name string) (string
 	return name, nil
 }
 
-// isOwnServer reports whether a name may be that of a database server, because it isn't an app that is bound to anything.
+// isOwnServer reports whether a name may belong to a database server, because it isn't an app that is bound to anything.
 func isOwnServer(ctx context.Context, c *client.Client, name string) bool {
 	s, err := c.App(ctx, name)
 	return err != nil || len(s.App.Services) == 0
