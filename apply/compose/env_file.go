@@ -40,17 +40,19 @@ func ParseEnvFile(name string, content []byte, lookup func(string) (string, bool
 	return vars, nil
 }
 
-// Limits of ParsePastedEnvFile. References can double a value in each line, and take quadratic time if they are nested.
+// Limits of ParsePastedEnvFile. References can double a value in each line, and the parser may read the rest of the text for each.
 const (
 	maxPastedBytes      = 64 << 10
 	maxPastedReferences = 200
+	maxPastedWork       = 1 << 20 // references times bytes
 )
 
 // ParsePastedEnvFile is ParseEnvFile for a text that the brain can't trust. References only find the text's earlier lines.
 // The error is an ErrInvalid.
 func ParsePastedEnvFile(text string) (app.EnvFileValues, error) {
 	tooLarge := app.Invalid("the text is too large, or has too many references, to be pasted: use 'ltc env import FILE'")
-	if len(text) > maxPastedBytes || strings.Count(text, "${") > maxPastedReferences {
+	references := strings.Count(text, "${")
+	if len(text) > maxPastedBytes || references > maxPastedReferences || references*len(text) > maxPastedWork {
 		return app.EnvFileValues{}, tooLarge
 	}
 	silenceLoader() // its warnings name undefined variables, which may be parts of a password

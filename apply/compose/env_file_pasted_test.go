@@ -25,6 +25,7 @@ func TestParsePastedEnvFile(t *testing.T) {
 		{"an open quote", "A=\"sesame", nil, ""},
 		{"a value that doubles", "A=sesame\n" + strings.Repeat("A=$A$A\n", 80), nil, ""},
 		{"too many references", strings.Repeat("A=${B}\n", 201), nil, ""},
+		{"long nested defaults", "A=" + strings.Repeat("${B:-", 200) + strings.Repeat("x", 60_000) + strings.Repeat("}", 200), nil, ""},
 		{"too much text", "A=" + strings.Repeat("x", maxPastedBytes), nil, ""},
 	} {
 		got, err := ParsePastedEnvFile(tt.text)
