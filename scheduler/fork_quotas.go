@@ -28,7 +28,8 @@ func (s *Scheduler) forkCountingFor(c app.StoreChange) forkCounting {
 }
 
 // ForksOverQuota returns one fork of each project whose apps and forks together have more memory or instances than its quota allows:
-// the newest that is ready and has instances. Tasks don't count, because they end by themselves.
+// the newest that is ready and has instances. Tasks don't count, because they end by themselves. Nor do the stopped apps of forks,
+// whose containers no further stop would free.
 func (s *Scheduler) ForksOverQuota() (all []app.Project) {
 	forks := s.Forks()
 	slices.SortStableFunc(forks, func(a, b app.Project) int { return b.Fork.CreatedAt.Compare(a.Fork.CreatedAt) })
@@ -39,9 +40,14 @@ func (s *Scheduler) ForksOverQuota() (all []app.Project) {
 		return nil
 	}
 
-	withoutTasks := app.StoreChange{DeleteTasks: slices.Collect(maps.Keys(s.tasks.active))}
-	together := s.quotaUsage(withoutTasks, app.Project.HasQuota, forksCountForParent)
-	apart := s.quotaUsage(withoutTasks, app.Project.HasQuota, forksCountApart)
+	ignored := app.StoreChange{DeleteTasks: slices.Collect(maps.Keys(s.tasks.active))}
+	for name, a := range s.apps {
+		if a.Stopped && s.projects[app.ProjectOf(name)].Fork != nil {
+			ignored.DeleteApps = append(ignored.DeleteApps, name)
+		}
+	}
+	together := s.quotaUsage(ignored, app.Project.HasQuota, forksCountForParent)
+	apart := s.quotaUsage(ignored, app.Project.HasQuota, forksCountApart)
 	exceeds := func(limit *int, used int) bool { return limit != nil && used > *limit }
 
 	for _, p := range forks {

@@ -17,13 +17,14 @@ import (
 func TestForksGetOnlyWhatWasGiven(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]func(*forkableShop){
-		"password": (*forkableShop).testPasswordEndsWithItsReaders,
-		"once":     (*forkableShop).testPasswordIsReplacedOnce,
-		"admin":    (*forkableShop).testPasswordEndsWithTheAdminToken,
-		"secrets":  (*forkableShop).testReplacedSecrets,
-		"room":     (*forkableShop).testProductionTakesTheRoom,
-		"quota":    (*forkableShop).testProductionTakesTheQuota,
-		"token":    (*forkableShop).testTokenForPreviews,
+		"password":      (*forkableShop).testPasswordEndsWithItsReaders,
+		"once":          (*forkableShop).testPasswordIsReplacedOnce,
+		"admin":         (*forkableShop).testPasswordEndsWithTheAdminToken,
+		"secrets":       (*forkableShop).testReplacedSecrets,
+		"room":          (*forkableShop).testProductionTakesTheRoom,
+		"quota":         (*forkableShop).testProductionTakesTheQuota,
+		"compose quota": (*forkableShop).testQuotaStopsSeveralComposeForks,
+		"token":         (*forkableShop).testTokenForPreviews,
 	} {
 		runVirtual(t, name, func(t *testing.T) { test(newForkableShop(t)) })
 	}
@@ -171,6 +172,23 @@ func (c *forkableShop) testProductionTakesTheQuota() {
 	}
 	c.expectError(onlyError(c.SetStopped(ctx, "web.newer", false)), "its forks count, too")
 	c.expectError(onlyError(c.Scale(ctx, "web.shop", 4)), "the project shop uses 64 MiB")
+}
+
+// A stopped Compose service keeps its container, which still counts as an instance.
+func (c *forkableShop) testQuotaStopsSeveralComposeForks() {
+	t, ctx := c.t, c.t.Context()
+	must(0, c.update("web.shop", func(a *app.App) { a.Compose = true }))(t)
+	time.Sleep(time.Minute)
+	must(c.ChangeProject(ctx, "shop", api.ProjectChange{Quota: &api.QuotaChange{MemoryMB: new(96)}}))(t)
+	c.fork("older")
+	time.Sleep(time.Second)
+	c.fork("newer")
+
+	must(c.Scale(ctx, "web.shop", 3))(t)
+	time.Sleep(2 * time.Minute)
+	if older, newer := c.Status("web.older").App, c.Status("web.newer").App; !newer.Compose || !older.Stopped || !newer.Stopped {
+		t.Errorf("got %+v and %+v, want two stopped Compose services", older, newer)
+	}
 }
 
 func (c *forkableShop) testTokenForPreviews() {
