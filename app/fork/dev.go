@@ -77,17 +77,64 @@ func MainApp(name string, apps []app.Status) (main app.App, found bool) {
 	return main, best >= 0
 }
 
-// MountedByParent returns the directories and files of a machine that the parent of f mounts, and that overlap with dir. written are
-// those that the parent can write to. Paths are absolute and have slashes.
-func MountedByParent(f app.Fork, dir string) (all, written []string) {
-	for _, d := range f.Data {
-		if d.From.Kind != app.DataHostPath || !app.PathsOverlap(d.From.Path, dir) {
+// CheckNotLost returns an ErrConflict if an app of the fork name needs one of volumes that is lost, as after a restore of the cluster.
+// Only the user may give up such data, because its disk or its cell may come back. leading is the age of the leader's term.
+func CheckNotLost(name string, volumes []app.VolumeStatus, leading time.Duration) error {
+	const timeToReconnect = time.Minute
+
+	for _, v := range volumes {
+		isExpected := v.CellUnavailable && leading < timeToReconnect
+		if !v.IsLost() || len(v.Apps) == 0 || isExpected {
 			continue
 		}
-		all = append(all, d.From.Path)
-		if d.From.Writable() {
-			written = append(written, d.From.Path)
+
+		err := app.Conflict("the volume %s is missing on cell %s, and forks have no backups", v.VolumeKey, v.Cell)
+		if v.CellUnavailable {
+			err = app.Conflict("the volume %s is on cell %s, which doesn't respond: try again when that is back, or give up the fork's data",
+				v.VolumeKey, v.Cell)
+		}
+		return app.WithRemedies(err,
+			app.NewRemedy("copies production's data again", "fork", "refresh", name),
+			app.NewRemedy("lets you start over, also without the volumes that only the fork has", "fork", "remove", name))
+	}
+	return nil
+}
+
+// HostMounts are the directories and files of cells' machines that apps mount. Paths are absolute, and have slashes.
+type HostMounts struct {
+	Paths   []string // sorted
+	Written []string // those of Paths that an app can write to
+}
+
+// MountsOf returns what the apps of project mount in or around dir. A mount of / doesn't count.
+func MountsOf(project string, apps []app.Status, dir string) (m HostMounts) {
+	for _, s := range apps {
+		if app.ProjectOf(s.App.Name) != project {
+			continue
+		}
+		for _, d := range s.App.Data(0) {
+			if d.Kind != app.DataHostPath || d.Path == "/" || !app.PathsOverlap(d.Path, dir) {
+				continue
+			}
+
+			m.Paths = append(m.Paths, d.Path)
+			if d.Writable() {
+				m.Written = append(m.Written, d.Path)
+			}
 		}
 	}
-	return all, written
+
+	slices.Sort(m.Paths)
+	m.Paths = slices.Compact(m.Paths)
+	return m
+}
+
+// Beside returns a path for a second checkout of dir that none of the mounts contains.
+func (m HostMounts) Beside(dir string) string {
+	for _, mounted := range m.Paths {
+		if app.IsWithin(dir, mounted) {
+			dir = mounted
+		}
+	}
+	return dir + "-dev"
 }

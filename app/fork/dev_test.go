@@ -1,6 +1,7 @@
 package fork
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -98,6 +99,46 @@ func TestMainApp(t *testing.T) {
 	} {
 		if got, found := MainApp("site", apps); got.Name != want || found != (want != "") {
 			t.Errorf("got %q and %v, want %q", got.Name, found, want)
+		}
+	}
+}
+
+func TestMountsOf(t *testing.T) {
+	mounting := func(name string, volumes ...app.Volume) app.Status {
+		return app.Status{App: app.App{Name: name, Spec: app.Spec{Volumes: volumes}}}
+	}
+	apps := []app.Status{
+		mounting("web.shop", app.Volume{Source: "/srv/shop/src", ReadOnly: true}, app.Volume{Source: "/srv/shop/data"}),
+		mounting("worker.shop", app.Volume{Source: "/srv/shop/src", ReadOnly: true}, app.Volume{Source: "named"}),
+		mounting("monitor.shop", app.Volume{Source: "/", ReadOnly: true}),
+		mounting("web.blog", app.Volume{Source: "/srv"}),
+	}
+	for _, c := range []struct{ dir, paths, written, beside string }{
+		{"/srv/shop", "/srv/shop/data /srv/shop/src", "/srv/shop/data", "/srv/shop-dev"},
+		{"/srv/shop/src/site", "/srv/shop/src", "", "/srv/shop/src-dev"},
+		{"/srv/shop-dev", "", "", "/srv/shop-dev-dev"},
+	} {
+		m := MountsOf("shop", apps, c.dir)
+		if strings.Join(m.Paths, " ") != c.paths || strings.Join(m.Written, " ") != c.written || m.Beside(c.dir) != c.beside {
+			t.Errorf("got %+v and %s, want %+v", m, m.Beside(c.dir), c)
+		}
+	}
+}
+
+func TestCheckNotLost(t *testing.T) {
+	web := []string{"web.f"}
+	for _, c := range []struct {
+		volume app.VolumeStatus
+		want   string // empty: no error
+	}{
+		{app.VolumeStatus{State: app.VolumeInUse, Apps: web}, ""},
+		{app.VolumeStatus{State: app.VolumeLost}, ""},
+		{app.VolumeStatus{State: app.VolumeLost, Apps: web}, "is missing"},
+		{app.VolumeStatus{State: app.VolumeInUse, Apps: web, CellUnavailable: true}, "doesn't respond"},
+	} {
+		err := CheckNotLost("f", []app.VolumeStatus{c.volume}, time.Hour)
+		if errors.Is(err, app.ErrConflict) != (c.want != "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
+			t.Errorf("%+v: got %v, want %q", c.volume, err, c.want)
 		}
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"lattice/app"
 	"lattice/app/fork"
 	"lattice/app/sessions"
+	"lattice/apply"
 	"lattice/apply/localpath"
 	"lattice/apply/source"
 	"lattice/apply/watch"
@@ -70,6 +71,7 @@ type devCmd struct {
 	name      string // as which the directory is deployed
 	parent    string
 	isCompose bool
+	mounted   fork.HostMounts // by parent, in or around dir
 
 	fork app.ForkStatus // set by enter
 }
@@ -109,7 +111,29 @@ func (d *devCmd) locate(ctx context.Context, needsSource bool) (err error) {
 	project, name := path.Split(target)
 	d.name = name
 	d.parent = fork.DevParent(name, strings.TrimSuffix(project, "/"), d.isCompose, apps, forks)
-	return cmp.Or(appsErr, forksErr)
+	if err := cmp.Or(appsErr, forksErr); err != nil {
+		return err
+	}
+
+	d.mounted = fork.MountsOf(d.parent, apps, filepath.ToSlash(localpath.WithoutLinks(d.dir)))
+	d.warnOfMounts()
+	return nil
+}
+
+// warnOfMounts says that production shares the directory. It names a way out that leaves production alone.
+func (d *devCmd) warnOfMounts() {
+	if len(d.mounted.Paths) == 0 {
+		return
+	}
+
+	other := apply.ShellWord(d.mounted.Beside(filepath.ToSlash(localpath.WithoutLinks(d.dir))))
+	checkout := fmt.Sprintf("cp -a %s %s", apply.ShellWord(localpath.WithoutLinks(d.dir)), other)
+	if !localpath.IsMissing(filepath.Join(d.dir, ".git")) {
+		checkout = "git worktree add " + other
+	}
+	d.st.Warn("%s mounts %s on its machine. If that is this one, what you change there reaches production at once.\n"+
+		"Work in another checkout instead: %s && cd %s && %s dev --project %[1]s",
+		d.parent, d.st.Err.Sanitize(strings.Join(d.mounted.Paths, ", ")), checkout, other, d.st.Program)
 }
 
 // enter creates or reuses the user's fork, and waits until it's ready.
@@ -171,9 +195,6 @@ func (d *devCmd) watch(ctx context.Context) error {
 	if apps, err := d.appsOf(ctx, d.parent); err == nil && len(apps) == 0 {
 		d.st.Info("%s isn't deployed yet, so only your fork runs. '%s deploy' deploys it for real.", d.parent, d.st.Program)
 	}
-	if mounted, _ := d.mountedByParent(); len(mounted) > 0 {
-		d.st.Warn("%s itself mounts %s, so it sees what you edit there: develop in another checkout", d.parent, strings.Join(mounted, ", "))
-	}
 
 	ctx, stop := context.WithCancel(ctx)
 	var background sync.WaitGroup
@@ -200,10 +221,6 @@ func (d *devCmd) watch(ctx context.Context) error {
 	return nil
 }
 
-func (d *devCmd) mountedByParent() (all, written []string) {
-	return fork.MountedByParent(d.fork.Fork, filepath.ToSlash(localpath.WithoutLinks(d.dir)))
-}
-
 // development returns what deploys the directory to the fork. It prints to st.
 func (d *devCmd) development(st *cmdutil.Streams) watch.Development {
 	e := newEngine(st, d.brain, cmdutil.WaitFlags{Timeout: cmdutil.DefaultRolloutTimeout})
@@ -212,7 +229,7 @@ func (d *devCmd) development(st *cmdutil.Streams) watch.Development {
 
 	dev := watch.Development{Env: e, Dir: d.dir, Written: writtenDirectories}
 	dev.Log = func(line string) { st.Info("%s", st.Err.Sanitize(line)) }
-	_, dev.Skip = d.mountedByParent()
+	dev.Skip = d.mounted.Written
 	if d.isCompose {
 		dev.Load = func(ctx context.Context) (*source.Files, error) { return d.load(ctx, st) }
 	} else {

@@ -46,7 +46,12 @@ func (m *Manager) reuse(ctx context.Context, name string) (app.ForkStatus, error
 	if err != nil {
 		return app.ForkStatus{}, err
 	}
-	return m.Get(ctx, name)
+
+	s, err := m.Get(ctx, name)
+	if err != nil || s.State != app.ForkReady {
+		return s, err
+	}
+	return s, fork.CheckNotLost(name, m.volumesIn(name), time.Since(m.opened))
 }
 
 // isReplaceable reports whether a new fork may take the place of the fork p, which is being removed or has never worked.

@@ -86,6 +86,7 @@ type record struct {
 // A Manager implements server.Forks, and is safe for concurrent use.
 type Manager struct {
 	cfg       Config
+	opened    time.Time
 	records   *table.Table[record]            // by fork
 	variables *table.Table[map[string]string] // by parent: the values for its forks
 
@@ -102,7 +103,7 @@ type Manager struct {
 
 // Open loads the records. Requests that change something wait for Serve.
 func Open(cfg Config) (m *Manager, err error) {
-	m = &Manager{cfg: cfg, serving: make(chan struct{}), jobs: map[string]*job{}}
+	m = &Manager{cfg: cfg, opened: time.Now(), serving: make(chan struct{}), jobs: map[string]*job{}}
 	if m.records, err = table.Open[record](cfg.Store, recordKind); err != nil {
 		return nil, err
 	}

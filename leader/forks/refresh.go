@@ -131,7 +131,10 @@ func (m *Manager) refresh(ctx context.Context, o order, isScrubbed bool) error {
 	}
 
 	o, err = m.copyAndScrub(ctx, o)
-	hasFormerData := isScrubbed && errors.Is(err, errNotCopied) && ctx.Err() == nil
+	isMissing := slices.ContainsFunc(m.volumesIn(name), func(v app.VolumeStatus) bool { // the apps would wait, and so hide err
+		return v.State == app.VolumeLost && slices.ContainsFunc(o.project.Fork.Data, func(d app.ForkedData) bool { return v.Is(d.To) })
+	})
+	hasFormerData := isScrubbed && !isMissing && errors.Is(err, errNotCopied) && ctx.Err() == nil
 	if err != nil && !hasFormerData {
 		return err
 	}

@@ -2,6 +2,8 @@ package clustertest_test
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
 	"sync"
 	"testing"
 	"time"
@@ -19,6 +21,7 @@ func TestDevForks(t *testing.T) {
 		"rights":     (*forkableShop).testDevForksNeedAnEditor,
 		"at once":    (*forkableShop).testTwoRequestsGetOneDevFork,
 		"failed":     (*forkableShop).testFailedDevForkIsReplaced,
+		"lost":       (*forkableShop).testLostDevForkIsRefreshed,
 		"undeployed": (*forkableShop).testDevForkOfNothing,
 	} {
 		runVirtual(t, name, func(t *testing.T) { test(newForkableShop(t)) })
@@ -110,6 +113,19 @@ func (c *forkableShop) testFailedDevForkIsReplaced() {
 	c.scrubFails.Store(false)
 	c.expectDevFork(ann, "dev-ann-shop")
 	c.expectRows("dev-ann-shop", "scrubbed")
+}
+
+func (c *forkableShop) testLostDevForkIsRefreshed() {
+	t, ctx := c.t, c.t.Context()
+	ann := c.addDeveloper("ann")
+	c.expectDevFork(ann, "dev-ann-shop")
+	must(0, os.RemoveAll(filepath.Dir(rowsIn(c.server("dev-ann-shop"), "/data"))))(t)
+	time.Sleep(5 * time.Minute)
+	c.expectError(onlyError(ann.CreateFork(ctx, "shop", app.ForkRequest{Dev: true})), "forks have no backups")
+
+	must(ann.RefreshFork(ctx, "dev-ann-shop", app.ForkSource{}))(t)
+	c.expectDevFork(ann, "dev-ann-shop")
+	c.expectRows("dev-ann-shop", "private")
 }
 
 func (c *forkableShop) testDevForkOfNothing() {
