@@ -141,6 +141,11 @@ func TestQuiet(t *testing.T) {
 		{"service bind shop db", "shop"},
 		{"service unbind shop db", "shop"},
 		{"service remove db", "db"},
+		{"service create db --tag sql", "db"},
+		{"database list", ""}, // an outside service is no database
+		{"database bind shop db", "shop"},
+		{"database unbind shop db", "shop"},
+		{"database remove db", "db"},
 		{"secret set key", "key"},
 		{"secret list", "key"},
 		{"secret remove key", "key"},
@@ -188,9 +193,9 @@ func TestQuiet(t *testing.T) {
 		operation-cancel operation-show project-remove project-show
 		project-start project-stop project-use registry-login release remove-droplet repository ssh ssh-key-add ssh-key-remove sync
 		target-add target-remove target-use test tunnel uninstall up user-invite user-passwd visualize volume-import
-		volume-backups-passphrase volume-backups-check volume-backups-status catalog service-dump service-import service-prune
-		service-password service-rollback service-shell service-show service-templates service-tunnel service-upgrade fork
-		service-recovery service-restore volume-backups-drill`)
+		volume-backups-passphrase volume-backups-check volume-backups-status catalog dev fork service-show
+		database-add database-dump database-import database-prune database-password database-rollback database-shell database-show
+		database-templates database-tunnel database-upgrade database-recovery database-restore volume-backups-drill`)
 
 	var missing func(cmd *cobra.Command)
 	missing = func(cmd *cobra.Command) {
