@@ -27,7 +27,19 @@ func TestDashboard(t *testing.T) {
 func TestDashboardIsAccessible(t *testing.T) {
 	tier.Long(t, "dashboard")
 	t.Parallel()
-	useDashboard(t, (*browser).accessible)
+	useDashboard(t, func(b *browser) {
+		b.accessible()
+		for _, p := range []aPage{
+			{"table-instances", "/apps/keeper", "keeper/data/0"},
+			{"table-volumes", "/volumes", "keeper/data/0"},
+			{"table-images", "/images", "registry.lan:5000"},
+			{"table-quotas", "/quotas", "shop"},
+		} {
+			b.open(p.path)
+			b.see(p.wait)
+			b.review(p.name)
+		}
+	})
 }
 
 // useDashboard goes through the dashboard, and calls inspect when every page has something to show.

@@ -59,8 +59,10 @@ function said(spec, n) {
   if (spec.stopped) return `${spec.name} is stopped, so ${count(n, 'instance')} will only run once you start it.`;
   if (d > 0)
     return `${count(d, 'new instance')} will start${spec.memory_mb ? `, each with ${spec.memory_mb} MiB` : ''}.`;
-  if (d < 0)
-    return `${count(-d, 'instance')} will stop after finishing open requests${n === 0 ? ', and the app will no longer answer' : ''}; volumes are kept.`;
+  if (d < 0) {
+    const outage = n === 0 ? ', and the app will no longer answer' : '';
+    return `${count(-d, 'instance')} will stop after finishing open requests${outage}; volumes are kept.`;
+  }
   return 'Nothing changes.';
 }
 
@@ -169,8 +171,11 @@ export function remove(spec) {
     danger: true,
     form: { name: '', volumes: false },
     command: (f) => `ltc remove ${spec.name}${f.volumes ? ' --volumes' : ''}`,
-    effect: (f) =>
-      `${spec.name} stops, and is deleted permanently with its settings${f.volumes ? ' and all data in its volumes' : ''}${named(spec) && !f.volumes ? '; its volumes are kept' : ''}.`,
+    effect: (f) => {
+      const kept = named(spec) ? '; its volumes are kept' : '';
+      const data = f.volumes ? ' and all data in its volumes' : kept;
+      return `${spec.name} stops, and is deleted permanently with its settings${data}.`;
+    },
     body: (f, set) =>
       html`${
           named(spec) &&

@@ -166,7 +166,9 @@ export function rollBack({ name, server }, report) {
     danger: true,
     command: `ltc database rollback ${name}`,
     effect: `${shortName(name)} returns to ${shortDigests(image)} and its data of that time, without anything that was written since.`,
-    details: `That data is in the volume ${volume}. The current data stays in the volume ${server.volume}, and a second rollback returns to that.`,
+    details:
+      `That data is in the volume ${volume}. ` +
+      `The current data stays in the volume ${server.volume}, and a second rollback returns to that.`,
     run: () => changeVersion(name, 'rollback', {}, report),
   });
 }

@@ -195,7 +195,7 @@ function Filters({ view, change, indexes, apps }) {
     ${CONDITION.test(view.get('q') ?? '') && html`<span class="muted small">Press Enter to search by this field.</span>`}`;
 }
 
-// Kinds switches between the logs of a project's apps and those of its builds.
+// Kinds switches between a project's app logs and its build logs.
 function Kinds({ view, change }) {
   const button = (label, builds) =>
     html`<button

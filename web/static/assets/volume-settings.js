@@ -154,7 +154,9 @@ export async function failOver(v, done) {
     action: 'Fail over',
     danger: true,
     command: `ltc volume failover ${volumeName(v)} --to ${shell(plan.to)}`,
-    effect: `${volumeNames(plan.volumes)} can continue with the copy on ${plan.to}, but everything that was written after ${moment(plan.current_at)} is lost.`,
+    effect:
+      `${volumeNames(plan.volumes)} can continue with the copy on ${plan.to}, ` +
+      `but everything that was written after ${moment(plan.current_at)} is lost.`,
     body: () => html`<${Warnings} list=${plan.warnings ?? []} />`,
     details: `If ${plan.from} comes back, its newer data is kept as a stranded snapshot.`,
     run: async () => {

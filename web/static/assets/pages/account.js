@@ -125,7 +125,7 @@ function Keys() {
       title: 'Add an SSH key',
       action: 'Add',
       form: { name: '', key: '' },
-      effect: 'Whoever has its private key can use Git and SSH with your rights.',
+      effect: 'Anybody with its private key can use Git and SSH with your rights.',
       body: (f, s) =>
         html`<${Field} f=${f} s=${s} name="name" label="Name" required />
           <${Field}

@@ -153,7 +153,7 @@ function Instances({ a }) {
             </p>
           <//>`
         : html`<div class="card scroll" tabindex="0" role="region" aria-label="Instances">
-            <table>
+            <table class="stacked">
               <thead>
                 <tr>
                   <th>Index</th>
@@ -181,7 +181,7 @@ function Instance({ i, may }) {
     u = store.usage.get(i.id) ?? [0, 0, 0];
   const left = i.retry_at ? Math.max(0, Math.round((i.retry_at - Date.now()) / 1000)) : 0;
   return html`<tr data-index=${i.index}>
-    <td>${i.index}</td>
+    <td data-label="Instance">${i.index}</td>
     <td>
       <span class="tag ${kind}"><span class="dot" aria-hidden="true"></span>${word}</span>
       <span class="muted small nowrap">${i.since ? since(i.since) : ''}</span>
@@ -205,7 +205,7 @@ function Instance({ i, may }) {
     <td class="hide-s">${i.revision}</td>
     ${
       may &&
-      html`<td class="right nowrap">
+      html`<td class="right nowrap actions">
         ${
           hasTerminal(i) &&
           html`<a

@@ -1,4 +1,4 @@
-// The backups of the cluster, and those of one project.
+// The backups of the cluster, and a project's backups.
 import { html, useState } from '../lib.js';
 import { call, inProject } from '../api.js';
 import { usePolled } from '../watched.js';
@@ -73,6 +73,7 @@ export function ProjectBackups({ project, loadVolumes }) {
   const backups = useBackups(project, loadVolumes);
   const { status, error, load } = backups;
   const scope = { project };
+  const hasBackup = backups.list.value?.length !== 0;
   const buttons = mayChange() && status?.passphrase && html`<${Buttons} scope=${scope} backups=${backups} />`;
   return html`<${Section}
       title="Backups"
@@ -93,7 +94,7 @@ export function ProjectBackups({ project, loadVolumes }) {
           </div>`
       }
     <//>
-    ${status?.passphrase && html`<${Drills} project=${project} status=${status} hasBackup=${backups.list.value?.length !== 0} load=${load} />`}`;
+    ${status?.passphrase && html`<${Drills} project=${project} status=${status} hasBackup=${hasBackup} load=${load} />`}`;
 }
 
 function Buttons({ scope, backups }) {

@@ -114,7 +114,16 @@ function Recovery({ service, isBusy, report, done }) {
       ${
         mayChange() &&
         html`<div class="row">
-          ${canRestore && html`<button aria-label=${'Restore ' + short} disabled=${isBusy} onClick=${() => act.restore(service, report)}><${Icon} name="History" />Restore…</button>`}
+          ${
+            canRestore &&
+            html`<button
+              aria-label=${'Restore ' + short}
+              disabled=${isBusy}
+              onClick=${() => act.restore(service, report)}
+            >
+              <${Icon} name="History" />Restore…
+            </button>`
+          }
           <button
             class="quiet"
             aria-label=${`Turn ${word} recovery for ${short}`}

@@ -74,7 +74,7 @@ export function Deploys({ project, last }) {
   >`;
 }
 
-// EditLink leads to the editor, if that can change the files of one of a project's current releases.
+// EditLink opens the editor, if that can change the files of one of a project's current releases.
 function EditLink({ project, releases }) {
   const { value: editable } = useLoaded(async () => {
     const all = await Promise.all(releases.map((d) => get(`${pathOf(d.id)}/files`)));

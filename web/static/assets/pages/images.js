@@ -172,7 +172,7 @@ function Stored({ images }) {
       !shown.length
         ? html`<p class="muted">None of ${count(images.length, 'image')} matches.</p>`
         : html`<div class="card scroll" tabindex="0" role="region" aria-label="Images">
-              <table>
+              <table class="stacked">
                 <thead>
                   <tr>
                     <th>Image</th>
@@ -220,7 +220,7 @@ function Row({ i }) {
     </td>
     <td class="nowrap">${bytes(i.bytes)}${i.partial && html`<div class="reason">partly downloaded</div>`}</td>
     <td class="hide-s muted nowrap">${isSet(i.used_at) ? since(i.used_at) + ' ago' : '–'}</td>
-    <td>
+    <td data-label="Used by">
       ${
         i.used_by?.length
           ? i.used_by.map((a, n) => html`${n > 0 && ', '}<a href=${'/apps/' + encodeURIComponent(a)}>${a}</a>`)

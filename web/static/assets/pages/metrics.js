@@ -73,13 +73,19 @@ function Paths({ project, app, period }) {
       ${summary?.partial.length > 0 && html`<div class="note above">${summary.partial.join(' ')}</div>`}
       ${
         summary?.slowest.length > 0 &&
-        html`<${Table} label="Slowest paths" columns=${['Path', '95th percentile', 'Median', 'Slowest', 'Requests']}>
+        html`<${Table}
+          label="Slowest paths"
+          stacked
+          columns=${['Path', '95th percentile', 'Median', 'Slowest', 'Requests']}
+        >
           ${summary.slowest.map(
             (p) =>
               html`<tr>
                 ${link(p, slowRequests(p))}
-                ${[p.p95, p.median, p.max].map((seconds) => html`<td class="nowrap">${duration(seconds)}</td>`)}
-                <td>${p.requests}</td>
+                <td class="nowrap" data-label="95th percentile">${duration(p.p95)}</td>
+                <td class="nowrap" data-label="Median">${duration(p.median)}</td>
+                <td class="nowrap" data-label="Slowest">${duration(p.max)}</td>
+                <td data-label="Requests">${p.requests}</td>
               </tr>`,
           )}
         <//>`

@@ -33,7 +33,8 @@ export function Previews({ project, forks, settings, loadSettings }) {
   const context = { project, repository, settings, load };
   const summary =
     settings.branches &&
-    `Branches that match ${settings.branches.join(' or ')} get a preview ${settings.data ? 'with' : 'without'} the project's data and secrets.`;
+    `Branches that match ${settings.branches.join(' or ')} get a preview ` +
+      `${settings.data ? 'with' : 'without'} the project's data and secrets.`;
   return html`<${Section}
     title="Previews"
     sub=${summary}

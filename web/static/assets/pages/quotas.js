@@ -29,8 +29,8 @@ const noLimit = -1;
 function Usage({ project, resource: { key, label, text } }) {
   const used = project.usage?.[key] ?? 0,
     limit = project.quota?.[key];
-  if (limit === undefined) return html`<td class="nowrap">${text(used)}</td>`;
-  return html`<td class="nowrap">
+  if (limit === undefined) return html`<td class="nowrap" data-label=${label}>${text(used)}</td>`;
+  return html`<td class="nowrap" data-label=${label}>
     ${text(used)} of ${text(limit)} ${used > limit && html` <span class="tag">over</span>`}
     <${Bar} value=${limit ? used : 1} of=${limit || 1} label=${`${label} of ${project.name}`} />
   </td>`;
@@ -134,10 +134,10 @@ function Row({ project, load }) {
       >${notes(project).map((text) => html`<div class="reason">${text}</div>`)}
     </td>
     ${resources.map((r) => html`<${Usage} project=${project} resource=${r} />`)}
-    <td>${project.domains?.join(', ') ?? '–'}</td>
+    <td data-label="Domains">${project.domains?.join(', ') ?? '–'}</td>
     ${
       isAdmin() &&
-      html`<td class="right pinned-actions">
+      html`<td class="right actions">
         <button class="quiet" aria-label=${'Domains of ' + project.name} onClick=${() => changeDomains(project, load)}>
           Domains
         </button>
@@ -166,7 +166,7 @@ export function Quotas() {
     }
     ${
       projects?.length > 0 &&
-      html`<${Table} label="Quotas" columns=${columns}>
+      html`<${Table} label="Quotas" stacked columns=${columns}>
         ${projects.map((p) => html`<${Row} key=${p.name} project=${p} load=${load} />`)}
       <//>`
     }`;

@@ -114,7 +114,9 @@ function take(volumes, warn, done) {
     title: 'Take a snapshot',
     action: 'Take snapshot',
     command: 'ltc volume snapshot ' + volumes.map(volumeName).join(' '),
-    effect: `The snapshot of ${volumeNames(volumes)} stays until you delete it${others.length ? ', and the apps pause briefly for it' : ''}.`,
+    effect:
+      `The snapshot of ${volumeNames(volumes)} stays until you delete it` +
+      (others.length ? ', and the apps pause briefly for it.' : '.'),
     run: async () => {
       const set = await runJob(`${volumePath(first)}/snapshots`, { with: others.map((v) => v.id) }, 'volumes');
       warn(set.warnings ?? []);

@@ -3,7 +3,7 @@ import { html } from '../lib.js';
 import { call, inProject } from '../api.js';
 import { projectOf } from '../store.js';
 import { usePolled } from '../watched.js';
-import { Empty, Failure, Head, ask } from '../ui.js';
+import { Empty, Failure, Head, Table, ask } from '../ui.js';
 import { TypedConfirmation, checkTyped } from '../data-forms.js';
 import { isActive, isCurrent, volumePath } from '../volume-lists.js';
 import { changeVolumeSettings, failOver } from '../volume-settings.js';
@@ -31,7 +31,10 @@ const remove = (v, done) =>
     danger: true,
     form: { typed: '' },
     command: `ltc volume remove ${v.id}`,
-    effect: `The volume is deleted permanently from ${v.cell}, with everything in it${v.bytes ? ` (${bytes(v.bytes)})` : ''}${v.image ? ', its snapshots and its copies' : ''}.`,
+    effect:
+      `The volume is deleted permanently from ${v.cell}, with everything in it` +
+      (v.bytes ? ` (${bytes(v.bytes)})` : '') +
+      (v.image ? ', its snapshots and its copies.' : '.'),
     body: (f, set) => html`<${TypedConfirmation} f=${f} s=${set} text=${name(v)} />`,
     details: v.away && 'The cell is down, and deletes it when it comes back.',
     run: async (f) => {
@@ -94,26 +97,13 @@ export function VolumeTable({ list, load, inFork }) {
   const may = mayChange(),
     // Columns that no volume uses are left out.
     shown = columns.filter(([, has]) => list.some(has));
-  return html`<div class="card scroll" tabindex="0" role="region" aria-label="Volumes">
-    <table>
-      <thead>
-        <tr>
-          <th>Volume</th>
-          <th>State</th>
-          <th>Cell</th>
-          <th>Size</th>
-          ${shown.map(([title]) => html`<th>${title}</th>`)} ${may && html`<th><span class="sr">Actions</span></th>`}
-        </tr>
-      </thead>
-      <tbody>
-        ${list
-          .slice(0, 500)
-          .map(
-            (v) => html`<${Row} key=${v.id + v.cell} v=${v} shown=${shown} may=${may} inFork=${inFork} load=${load} />`,
-          )}
-      </tbody>
-    </table>
-  </div>`;
+  const titles = shown.map(([title]) => title);
+  const header = ['Volume', 'State', 'Cell', 'Size', ...titles, may && html`<span class="sr">Actions</span>`];
+  return html`<${Table} label="Volumes" stacked columns=${header}>
+    ${list
+      .slice(0, 500)
+      .map((v) => html`<${Row} key=${v.id + v.cell} v=${v} shown=${shown} may=${may} inFork=${inFork} load=${load} />`)}
+  <//>`;
 }
 
 /** @param {API.VolumeStatus} v */
@@ -135,11 +125,11 @@ function Row({ v, shown, may, inFork, load }) {
     <td>
       <a href=${'/cells/' + encodeURIComponent(v.cell)}>${v.cell}</a>${v.away && html` <span class="bad">down</span>`}
     </td>
-    <td class="nowrap">
+    <td class="nowrap" data-label="Size">
       ${v.policy?.size_mb ? `${bytes(v.bytes)} of ${mib(v.policy.size_mb)}` : v.bytes ? bytes(v.bytes) : '–'}
     </td>
-    ${shown.map(([, has, Cell]) => html`<td>${has(v) ? html`<${Cell} v=${v} />` : '–'}</td>`)}
-    ${may && html`<td class="right nowrap pinned-actions"><${Actions} v=${v} inFork=${inFork} load=${load} /></td>`}
+    ${shown.map(([title, has, Cell]) => html`<td data-label=${title}>${has(v) ? html`<${Cell} v=${v} />` : '–'}</td>`)}
+    ${may && html`<td class="right nowrap actions"><${Actions} v=${v} inFork=${inFork} load=${load} /></td>`}
   </tr>`;
 }
 
