@@ -94,6 +94,12 @@ func (a *App) ServiceName() string {
 	return cmp.Or(a.Origin.Service, name)
 }
 
+// IsOneShot reports whether one of the apps of its project waits until a has completed, as for a migration.
+func (a *App) IsOneShot(project []App) bool {
+	isAwaited := func(d ComposeDependency) bool { return d.Service == a.ServiceName() && d.AwaitsCompletion() }
+	return slices.ContainsFunc(project, func(other App) bool { return slices.ContainsFunc(other.Origin.DependsOn, isAwaited) })
+}
+
 // ContainerName returns Docker Compose's name for the instance with the given zero-based index: the file's
 // container_name, or PROJECT-SERVICE-NUMBER, where the number counts from 1.
 func (a *App) ContainerName(index int) string {

@@ -300,14 +300,14 @@ func (d *devCmd) streamLogs(ctx context.Context) {
 	inFork.Project = d.fork.Name
 	show := namedLogPrinter(&inFork, nil)
 
-	isTask := map[string]bool{}
+	isOfDeploy := map[string]bool{} // by container
 	t := client.LogTail{Logs: d.brain.LogsOfProject, App: d.fork.Name, Warn: d.st.Warn}
 	t.Emit = func(l app.LogLine) error {
-		if _, isKnown := isTask[l.App]; !isKnown {
-			_, err := d.brain.Task(ctx, l.App)
-			isTask[l.App] = err == nil
+		container := l.App + "/" + l.GUID
+		if _, isKnown := isOfDeploy[container]; !isKnown {
+			isOfDeploy[container] = d.isShownByDeploy(ctx, l.App)
 		}
-		if isTask[l.App] { // a deploy shows the output of its builds itself
+		if isOfDeploy[container] {
 			return nil
 		}
 		return show(l)
@@ -315,6 +315,22 @@ func (d *devCmd) streamLogs(ctx context.Context) {
 	if err := t.Follow(ctx); err != nil && ctx.Err() == nil {
 		d.st.Warn("the logs of %s have ended: %v", d.fork.Name, err)
 	}
+}
+
+// isShownByDeploy reports whether a source of log lines is a build or a migration, whose output a deploy prints itself. It's false if the
+// brain can't be asked, so that no line is lost.
+func (d *devCmd) isShownByDeploy(ctx context.Context, name string) bool {
+	statuses, _ := d.appsOf(ctx, d.fork.Name)
+	var apps []app.App
+	for _, s := range statuses {
+		apps = append(apps, s.App)
+	}
+	if i := slices.IndexFunc(apps, func(a app.App) bool { return a.Name == name }); i >= 0 {
+		return apps[i].IsOneShot(apps)
+	}
+
+	_, err := d.brain.Task(ctx, name)
+	return err == nil
 }
 
 // keepAwake keeps a session open in the fork until ctx is done. Since nothing is stored, the fork also falls asleep if ltc is killed.

@@ -65,7 +65,7 @@ func (r *Runner) isMigration(name string) bool {
 		}
 	}
 	a := r.appNow(name)
-	return a != nil && isOneShot(*a, all)
+	return a != nil && a.IsOneShot(all)
 }
 
 // verify returns an error if a release that has made its changes has broken a page.

@@ -238,7 +238,7 @@ func (p *rollback) planApps(apps []app.App, later journal, read func(subject) st
 			}
 		}
 
-		isJob := isOneShot(then, apps) || (now.Done && later.foundFinished(s))
+		isJob := then.IsOneShot(apps) || (now.Done && later.foundFinished(s))
 		if now.App != nil && now.App.Stopped && !then.Stopped && !isJob {
 			p.notes = append(p.notes, fmt.Sprintf("%s stays stopped: 'ltc start %[1]s' starts it.", then.Name))
 		}
@@ -274,15 +274,6 @@ func (p *rollback) planApps(apps []app.App, later journal, read func(subject) st
 			p.surplus = append(p.surplus, e.Name)
 		}
 	}
-}
-
-// isOneShot reports whether another app waits until a has completed, as for a migration.
-func isOneShot(a app.App, all []app.App) bool {
-	return slices.ContainsFunc(all, func(other app.App) bool {
-		return slices.ContainsFunc(other.Origin.DependsOn, func(d app.ComposeDependency) bool {
-			return d.Service == a.ServiceName() && d.AwaitsCompletion()
-		})
-	})
 }
 
 // foundFinished reports whether an app had run to its end when the oldest of these entries, which are newest first,

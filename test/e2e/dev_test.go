@@ -20,6 +20,7 @@ import (
 
 const (
 	devDockerfile = "FROM cluster/box:1\nCOPY . /www\nSTOPSIGNAL SIGKILL\nEXPOSE 8080\n"
+	devRelease    = "release: /bin/busybox sh -c 'echo migrated for $(/bin/busybox cat /www/index.html)'"
 	devServer     = "/bin/busybox httpd -vv -f -h /www -p 8080"
 
 	devCompose = `services:
@@ -71,7 +72,7 @@ func TestDev(t *testing.T) {
 		isDeployed bool
 	}{
 		"dockerfile": {map[string]string{"Dockerfile": devDockerfile + "CMD " + devServer}, true},
-		"procfile":   {map[string]string{"Dockerfile": devDockerfile, "Procfile": "web: " + devServer}, true},
+		"procfile":   {map[string]string{"Dockerfile": devDockerfile, "Procfile": "web: " + devServer + "\n" + devRelease}, true},
 		"static":     {map[string]string{}, false},
 		"buildpacks": {map[string]string{
 			"app.sh":       "exec /bin/busybox httpd -f -h /workspace -p $PORT",
@@ -90,6 +91,9 @@ func TestDev(t *testing.T) {
 			s.editAndSee(h, "index.html", h.devFork(s.fork).URLs[0])
 			if code := s.stop(); code != 0 || h.stateOf(name) != before || strings.Contains(s.output(), "isn't deployed yet") == c.isDeployed {
 				h.t.Errorf("exit code %d; production was\n%s\nand is\n%s", code, before, h.stateOf(name))
+			}
+			if n := strings.Count(s.output(), "migrated for edit 2"); name == "procfile" && n != 1 {
+				h.t.Errorf("the migration's output was printed %d times", n)
 			}
 			has(h.t, h.script(dir, "ltc deploy --no-wait"), "to the project "+name+",")
 		}))
