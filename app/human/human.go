@@ -1,6 +1,7 @@
 package human
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"strconv"
 	"strings"
@@ -50,10 +51,24 @@ func Count(n int, what string) string {
 	return fmt.Sprintf("%d %ss", n, what)
 }
 
+const shortDigits = 12
+
 // ShortDigest returns the first 12 digits of a digest.
 func ShortDigest(digest string) string {
 	_, hex, _ := strings.Cut(digest, ":")
-	return hex[:min(12, len(hex))]
+	return hex[:min(shortDigits, len(hex))]
+}
+
+// ShortDigests cuts each SHA-256 digest in a text to 12 digits, as in web@sha256:0123456789ab. The result is for reading, not for pulling.
+func ShortDigests(text string) string {
+	parts := strings.Split(text, "sha256:")
+	for i, part := range parts[1:] {
+		rest := strings.TrimLeft(part, "0123456789abcdef")
+		if len(part)-len(rest) == 2*sha256.Size {
+			parts[i+1] = part[:shortDigits] + rest
+		}
+	}
+	return strings.Join(parts, "sha256:")
 }
 
 // Cores formats thousandths of a core.

@@ -10,6 +10,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/app/imagetag"
 	"lattice/cli/cmdutil"
 	"lattice/internal/backoff"
@@ -135,11 +136,12 @@ func warnIfNotFollowed(st *cmdutil.Streams, a app.App, f app.Follow) {
 // imageField returns the image of an app for a list, with a note if there is a newer one.
 func imageField(a app.App) cmdutil.Field {
 	_, tag := imagetag.Split(a.Following.Available.Image)
+	image := human.ShortDigests(a.Image)
 	switch v := a.Following.Available; {
 	case v.Digest == "":
-		return cmdutil.Styled(a.Image, cmdutil.Plain)
+		return cmdutil.Styled(image, cmdutil.Plain)
 	case v.Image == a.Image:
 		tag = "update"
 	}
-	return cmdutil.Styled(a.Image+" ("+tag+" available)", cmdutil.Yellow)
+	return cmdutil.Styled(image+" ("+tag+" available)", cmdutil.Yellow)
 }

@@ -12,6 +12,7 @@ import (
 	"lattice/api/client"
 	"lattice/app"
 	"lattice/app/appdiff"
+	"lattice/app/human"
 	"lattice/app/redact"
 	"lattice/cli/cmdutil"
 )
@@ -96,7 +97,9 @@ func historyTable(list []pastRevision) *cmdutil.Table {
 		if p.Commit != "" {
 			p.Cause = "commit " + app.ShortCommit(p.Commit)
 		}
-		t.Row(p.App.Revision, state, p.At.Local().Format(time.DateTime), cmdutil.OrDash(p.Cause), p.App.Image, changesText(p.Changes))
+		image := human.ShortDigests(p.App.Image)
+		changes := human.ShortDigests(changesText(p.Changes))
+		t.Row(p.App.Revision, state, p.At.Local().Format(time.DateTime), cmdutil.OrDash(p.Cause), image, changes)
 	}
 
 	return &t
