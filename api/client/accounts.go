@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"strings"
 
 	"lattice/api"
@@ -21,7 +22,9 @@ func (c *Client) AcceptInvitation(ctx context.Context, r api.Acceptance) (api.Ne
 // LogInWithPassword returns a token for a user. The client needs no token. The error is ErrConflict if the brain is too old for that.
 func (c *Client) LogInWithPassword(ctx context.Context, r api.PasswordLogin) (api.LoginToken, error) {
 	given, err := call(ctx, c, api.LogInWithPassword, r)
-	if err != nil && strings.HasPrefix(err.Error(), "missing token") { // what 0.3.0 says to a path that it doesn't know
+
+	// Version 0.3.0 answers an unknown path with the status and code of a wrong password, so only its message tells them apart.
+	if errors.Is(err, app.ErrUnauthorized) && strings.HasPrefix(err.Error(), "missing token") {
 		err = app.Conflict("the brain at %s is too old to take a password from ltc: use a token, or upgrade it", c.URL())
 	}
 	return given, err

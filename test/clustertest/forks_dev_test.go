@@ -22,6 +22,7 @@ func TestDevForks(t *testing.T) {
 		"at once":    (*forkableShop).testTwoRequestsGetOneDevFork,
 		"failed":     (*forkableShop).testFailedDevForkIsReplaced,
 		"lost":       (*forkableShop).testLostDevForkIsRefreshed,
+		"no copy":    (*forkableShop).testLostDevForkSaysWhyItHasNoCopy,
 		"undeployed": (*forkableShop).testDevForkOfNothing,
 	} {
 		runVirtual(t, name, func(t *testing.T) { test(newForkableShop(t)) })
@@ -126,6 +127,22 @@ func (c *forkableShop) testLostDevForkIsRefreshed() {
 	must(ann.RefreshFork(ctx, "dev-ann-shop", app.ForkSource{}))(t)
 	c.expectDevFork(ann, "dev-ann-shop")
 	c.expectRows("dev-ann-shop", "private")
+}
+
+func (c *forkableShop) testLostDevForkSaysWhyItHasNoCopy() {
+	t, ctx := c.t, c.t.Context()
+	ann := c.addDeveloper("ann")
+	c.expectDevFork(ann, "dev-ann-shop")
+	must(0, os.RemoveAll(filepath.Dir(rowsIn(c.server("dev-ann-shop"), "/data"))))(t)
+	time.Sleep(5 * time.Minute)
+
+	must(0, os.RemoveAll(filepath.Dir(rowsIn(c.server("shop"), "/data"))))(t) // the brain doesn't know yet
+	must(ann.RefreshFork(ctx, "dev-ann-shop", app.ForkSource{}))(t)
+	began := time.Now()
+	c.await("dev-ann-shop", app.ForkFailed, "can't copy the data")
+	if took := time.Since(began); took > time.Minute {
+		t.Errorf("the refresh has waited %v for data that is lost", took)
+	}
 }
 
 func (c *forkableShop) testDevForkOfNothing() {

@@ -47,6 +47,12 @@ func TestUpgradeKeepsComposeProjects(t *testing.T) {
 	h.pushImage("10.99.0.1:5000/box:1", boxImage(t))
 	l.binary = base
 	old := h.up()
+
+	l.binary = now
+	refusal, _ := h.withInput("a long password\n", "login", "--user", "ann", "--password-stdin")
+	has(t, refusal, "too old to take a password")
+	l.binary = base
+
 	h.ltc("registry", "add", "10.99.0.1:5000", "--plain-http")
 	h.ltc(in("shop", "up", "-d", "--directories", "copy")...)
 	h.ltc(in("shop", "exec", "-T", "db", "sh", "-c", "for d in named anonymous copied; do echo $d >/$d/file; done")...)
