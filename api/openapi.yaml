@@ -9892,7 +9892,7 @@ components:
           type: array
           items: {$ref: '#/components/schemas/Remedy'}
         data_warnings:
-          description: those of `warnings` that say which data is replaced; never hide them.
+          description: the `warnings` that say which data is replaced; never hide them.
           type: array
           items: {type: string}
     DeployRequest:

@@ -124,7 +124,7 @@ type DeployPlan struct {
 	Refused   bool             `json:"refused,omitempty"`   // Error is a conflict with the project's current state, such as existing data
 	Remedies  []Remedy         `json:"remedies,omitempty"`  // commands that Error names
 
-	DataWarnings []string `json:"data_warnings,omitempty"` // those of Warnings that say which data is replaced; never hide them
+	DataWarnings []string `json:"data_warnings,omitempty"` // the Warnings that say which data is replaced; never hide them
 }
 
 // A DeployVariable is a variable that a Compose file uses.

@@ -86,7 +86,7 @@ func (r Routers) PrimaryURL(a *App) string { return r.URL(a, a.PrimaryRoute(r.Do
 // which reaches the same port, and the default routes of a database with a published port. The result is never nil.
 func (r Routers) URLs(s *Status) []string {
 	defaults := s.DefaultRoutes()
-	isPublishedDatabase := len(s.App.PortRoutes) > 0 && leadOnlyToDatabases(defaults)
+	isPublishedDatabase := len(s.App.PortRoutes) > 0 && reachOnlyDatabases(defaults)
 	if isPublishedDatabase && s.App.HasDefaultRoutes() {
 		return []string{}
 	}
@@ -111,8 +111,8 @@ func (r Routers) URLs(s *Status) []string {
 // nonHTTPDatabasePorts are the standard ports of SQL Server, Oracle, MySQL, PostgreSQL, Redis, Memcached, MongoDB and MySQL's X Protocol.
 var nonHTTPDatabasePorts = []int{1433, 1521, 3306, 5432, 6379, 11211, 27017, 33060}
 
-// leadOnlyToDatabases reports whether an app with these default routes has ports, and no browser can use any of them.
-func leadOnlyToDatabases(defaults []Route) bool {
+// reachOnlyDatabases reports whether an app with these default routes has ports, and no browser can use any of them.
+func reachOnlyDatabases(defaults []Route) bool {
 	byPort := defaults[1:]
 	mayServeHTTP := func(r Route) bool { return !slices.Contains(nonHTTPDatabasePorts, r.Port) }
 	return len(byPort) > 0 && !slices.ContainsFunc(byPort, mayServeHTTP)

@@ -103,7 +103,7 @@ func CheckNotLost(name string, volumes []app.VolumeStatus, leading time.Duration
 // HostMounts are the directories and files of cells' machines that apps mount. Paths are absolute, and have slashes.
 type HostMounts struct {
 	Paths   []string // sorted
-	Written []string // those of Paths that an app can write to
+	Written []string // the Paths that an app can write to
 }
 
 // MountsOf returns what the apps of project mount in or around dir. A mount of / doesn't count.

@@ -53,7 +53,7 @@ type Local struct {
 // A LocalEnv has the variables of a Local. The lists are sorted names.
 type LocalEnv struct {
 	Values    map[string]string
-	Inherited []string // they have the parent's values, or a part of them; those of Local.Shell count too
+	Inherited []string // they have all or part of a value of the parent's; Local.Shell's variables count too
 	LeftOut   []string // they only suit a container
 
 	// Foreign has a digest of each variable that another editor may have chosen, by name. It doesn't depend on the ports of tunnels.
@@ -183,7 +183,7 @@ func isOfContainer(name string) bool {
 	return slices.Contains(strings.Fields(names), name) || slices.ContainsFunc(strings.Fields(prefixes), hasPrefix)
 }
 
-// A rewriter replaces the addresses of a fork's apps with those of tunnels.
+// A rewriter replaces the addresses of a fork's apps with their tunnels' addresses.
 type rewriter struct {
 	open   func(Tunnel) int
 	opened map[Tunnel]int

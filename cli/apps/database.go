@@ -204,7 +204,7 @@ since then stays in the newer volume, and a second rollback returns to that. The
 	to := cmd.Flags().String("to", "", "return to the kept `VOLUME`, such as data-2 (default: the one that was last replaced)")
 
 	return versionCommand(st, cmd, func(ctx context.Context, c *client.Client, args []string, step func(string)) (app.Database, error) {
-		s, _ := databaseNoun.find(ctx, c, args[0]) // the brain says why there is nothing to return to
+		s, _ := databaseNoun.lookUpService(ctx, c, args[0]) // the brain says why there is nothing to return to
 		kept := cmp.Or(s.Server, &app.Database{}).Kept
 		i := slices.IndexFunc(kept, func(v app.DatabaseVersion) bool { return *to == "" || v.Volume == *to })
 		if i >= 0 && !*yes {

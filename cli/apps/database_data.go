@@ -55,7 +55,7 @@ func findDatabase(cmd *cobra.Command, name string) (db databaseTarget, err error
 	if err != nil {
 		return db, err
 	}
-	service, _ := databaseNoun.find(ctx, c, name) // it may be an app instead
+	service, _ := databaseNoun.lookUpService(ctx, c, name) // it may be an app instead
 	if service.App != "" {
 		name = app.JoinName(service.App, app.ProjectOf(name))
 	}

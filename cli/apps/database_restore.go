@@ -42,7 +42,7 @@ A database without point-in-time recovery goes back to its newest snapshot or ba
 		if r.At.IsZero() {
 			return cmdutil.UsageError(cmd, "say when with --at TIME, or load a dump with '%s database import %s FILE'", st.Program, name)
 		}
-		s, err := databaseNoun.find(ctx, c, name)
+		s, err := databaseNoun.lookUpService(ctx, c, name)
 		if err != nil {
 			return databaseNoun.explain(st, err)
 		}
@@ -88,7 +88,7 @@ func restoreSavedData(
 	if err := cluster.RestoreSavedDatabase(ctx, &aside, c, s, r.At, yes); err != nil {
 		return err
 	}
-	s, err := databaseNoun.find(ctx, c, s.Name)
+	s, err := databaseNoun.lookUpService(ctx, c, s.Name)
 	if err != nil {
 		return err
 	}
@@ -160,7 +160,7 @@ you get an alert. Turning it off deletes the archive in the volume.`,
 			return cmdutil.UsageError(cmd, "--max-size needs the argument on")
 		}
 
-		s, err := databaseNoun.find(ctx, c, name)
+		s, err := databaseNoun.lookUpService(ctx, c, name)
 		if err != nil {
 			return databaseNoun.explain(st, err)
 		}

@@ -275,7 +275,7 @@ func (n noun) newShow(st *cmdutil.Streams) *cobra.Command {
 	out := cmdutil.FormatFlag(cmd)
 
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		s, err := n.find(ctx, c, args[0])
+		s, err := n.lookUpService(ctx, c, args[0])
 		if err == nil && *reveal {
 			s, err = c.Service(ctx, s.Name)
 			s.Credentials = s.AllCredentials()
@@ -293,8 +293,8 @@ func (n noun) newShow(st *cmdutil.Streams) *cobra.Command {
 	return cmd
 }
 
-// find returns a database or an outside service without its credentials, which viewers can't read.
-func (n noun) find(ctx context.Context, c *client.Client, name string) (app.Service, error) {
+// lookUpService returns a database or an outside service without its credentials, which viewers can't read.
+func (n noun) lookUpService(ctx context.Context, c *client.Client, name string) (app.Service, error) {
 	all, err := c.Services(ctx)
 	if i := slices.IndexFunc(all, func(s app.Service) bool { return s.Name == name }); i >= 0 {
 		return all[i], nil
@@ -360,7 +360,7 @@ func removeCommand(st *cmdutil.Streams, n noun, cmd *cobra.Command) *cobra.Comma
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
 		if !*deleteData {
 			return cmdutil.RemoveEach(st, n.word+"s", func(c *client.Client, ctx context.Context, name string) error {
-				s, _ := n.find(ctx, c, name) // the removal reports the error
+				s, _ := n.lookUpService(ctx, c, name) // the removal reports the error
 				err := c.RemoveService(ctx, name)
 				if err == nil && s.Server != nil {
 					noteKeptData(st, s)

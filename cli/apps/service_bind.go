@@ -51,7 +51,7 @@ func (n noun) bindCommand(st *cmdutil.Streams, cmd *cobra.Command) *cobra.Comman
 // serviceFromApp makes an app a service for an existing client, unless there is a service with its name.
 func (n noun) serviceFromApp(ctx context.Context, c *client.Client, clientName, service string) error {
 	full := app.JoinName(service, app.ProjectOf(clientName))
-	_, missing := n.find(ctx, c, full)
+	_, missing := n.lookUpService(ctx, c, full)
 	if !errors.Is(missing, app.ErrNotFound) {
 		return missing
 	}
