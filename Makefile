@@ -3,7 +3,7 @@
 
 GO      ?= $(CURDIR)/tool/go
 BUILD    = tool/build $(GO)
-VERSION ?= 0.3.0$(addprefix +,$(shell test -e .git && git describe --exclude '*' --always --dirty 2>/dev/null))
+VERSION ?= 0.4.0$(addprefix +,$(shell test -e .git && git describe --exclude '*' --always --dirty 2>/dev/null))
 PREFIX  ?= /usr/local
 LDFLAGS := -s -w -X lattice/cli/cmdutil.version=$(VERSION)
 
