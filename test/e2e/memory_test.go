@@ -81,10 +81,10 @@ func TestLeakSparesALargerProcess(t *testing.T) {
 
 	const size = 300 << 20
 	grow := func(mb string) { h.lattice("exec", "leak", "--", "sh", "-c", "echo "+mb+" >/tmp/grow") } // it may be killed
-	for anonymousBytes(t, leak.GUID)+anonymousBytes(t, large.GUID) < size*9/10 {
-		grow("4")
-	}
-	eventually(t, time.Minute, "the leak has the higher score", func() string {
+	eventually(t, 5*time.Minute, "the leak has the higher score", func() string {
+		for anonymousBytes(t, leak.GUID)+anonymousBytes(t, large.GUID) < size*9/10 { // each time, because the sum can shrink again
+			grow("4")
+		}
 		return expectLowerOOMScore(t, large.GUID, leak.GUID)
 	})
 
