@@ -108,7 +108,7 @@ func (r *run) stopProjectInDashboard(string) error {
 		return err
 	}
 
-	r.leave(false, func() error {
+	r.leaveStopped(func() error {
 		return r.click("start the project", func(ctx context.Context) error { return r.api.StartProject(ctx, project) })
 	})
 	return nil

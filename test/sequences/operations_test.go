@@ -174,8 +174,25 @@ func (r *run) stopProject(string) error {
 		return err
 	}
 
-	r.leave(false, func() error { return r.sh("ltc project start %s", r.source.project) })
+	r.leaveStopped(func() error { return r.sh("ltc project start %s", r.source.project) })
 	return nil
+}
+
+// leaveStopped starts the project after the next step. A start waits for the instances, so it fails if that step has switched their
+// machine off or paused them. The user then repairs that, and tries again.
+func (r *run) leaveStopped(start func() error) {
+	r.leave(false, func() error {
+		err := start()
+		isHindered := r.left != nil && r.left.blocks && errors.Is(err, errRefused)
+		if !isHindered {
+			return err
+		}
+
+		if err := r.left.stop(); err != nil {
+			return err
+		}
+		return start()
+	})
 }
 
 // importVolume tries to import over the service's volumes, which must be refused, and then imports another one.

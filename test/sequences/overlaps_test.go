@@ -10,7 +10,8 @@ const composeUp = "ltc compose up -d --remove-orphans --yes"
 
 // canOverlap requires a project that a plain 'compose up' deploys, so that a refusal can only come from the overlap.
 func (r *run) canOverlap(variant string) bool {
-	isDeployable := r.way == "up" && r.written == r.source.file()
+	hidesVolume := r.converted && r.source.has("host-nested") // the next version may mount the directory around it, which is refused
+	isDeployable := r.way == "up" && r.written == r.source.file() && !hidesVolume
 	switch variant {
 	case "backup":
 		return isDeployable && r.canBackUp("")
