@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -27,7 +28,7 @@ func PlanRebalance(in Input, maxMoves int) []app.RebalanceMove {
 	p := newPlannerFor(in)
 	p.reserveTasks(in.Tasks)
 	if maxMoves <= 0 {
-		maxMoves = len(in.Instances)
+		maxMoves = math.MaxInt
 	}
 
 	b := rebalancer{

@@ -66,7 +66,13 @@ func TestPlanRebalance(t *testing.T) {
 // TestPlanRebalanceConverges fills cells at random, makes all moves, and checks that no
 // further move is planned and no cell is overbooked.
 func TestPlanRebalanceConverges(t *testing.T) {
-	seed := rand.Uint64()
+	const movesEveryInstance = 2669178933914968126 // and then one of them again
+
+	expectConvergence(t, movesEveryInstance)
+	expectConvergence(t, rand.Uint64())
+}
+
+func expectConvergence(t *testing.T, seed uint64) {
 	t.Logf("seed %d", seed)
 	r := rand.New(rand.NewPCG(seed, 0))
 	for round := range 60 {
