@@ -118,7 +118,8 @@ export function editPlan(plan, { warn, load }) {
     form: isNew ? { ...proposedPlan, now: true } : plan,
     command: (f) => `${commandOf(plan, f)} --every ${shell(f.cron)}${keepFlags(f).join('')}`,
     effect: (f) =>
-      `The apps ${f.stop ? 'stop' : 'may pause'} briefly for each backup, and the plan deletes its older backups unless it's set to keep them.`,
+      `The apps ${f.stop ? 'stop' : 'may pause'} briefly for each backup, ` +
+      `and the plan deletes its older backups unless it's set to keep them.`,
     body: (f, set) =>
       html`<${Schedule} f=${f} s=${set} name="cron" />
         <fieldset class="retention">
