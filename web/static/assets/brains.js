@@ -3,6 +3,7 @@ import { html, useEffect, useState } from './lib.js';
 import { get } from './api.js';
 import { poll } from './poll.js';
 import { useStore } from './store.js';
+import { Table } from './ui.js';
 
 // Milliseconds between two requests. With several brains, the requests also make the browser notice that its
 // connection is dead, after another machine has taken over the floating address.
@@ -86,31 +87,17 @@ export function Brains() {
         ? html`<span class="tag ok">healthy</span>`
         : html`<span class="tag bad">not healthy</span> <span class="muted">${b.problem}</span>`;
   return html`<h2 class="section">Brains</h2>
-    <div class="card scroll" tabindex="0" role="region" aria-label="Brains">
-      <table>
-        <thead>
-          <tr>
-            <th>Brain</th>
-            <th>Role</th>
-            <th>Health</th>
-            <th>Changes behind</th>
-            <th>API</th>
-            <th>Version</th>
-          </tr>
-        </thead>
-        <tbody>
-          ${all.map(
-            (b) =>
-              html`<tr key=${b.name}>
-                <td><b>${b.name}</b></td>
-                <td>${error ? '–' : b.role === 'learner' ? 'learner, without a vote' : b.role}</td>
-                <td>${health(b)}</td>
-                <td>${error || (!b.healthy && !b.lag) ? '–' : b.lag}</td>
-                <td>${b.api}</td>
-                <td>${b.version}</td>
-              </tr>`,
-          )}
-        </tbody>
-      </table>
-    </div>`;
+    <${Table} label="Brains" columns=${['Brain', 'Role', 'Health', 'Changes behind', 'API', 'Version']}>
+      ${all.map(
+        (b) =>
+          html`<tr key=${b.name}>
+            <td><b>${b.name}</b></td>
+            <td>${error ? '–' : b.role === 'learner' ? 'learner, without a vote' : b.role}</td>
+            <td>${health(b)}</td>
+            <td>${error || (!b.healthy && !b.lag) ? '–' : b.lag}</td>
+            <td>${b.api}</td>
+            <td>${b.version}</td>
+          </tr>`,
+      )}
+    <//>`;
 }

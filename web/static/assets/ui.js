@@ -359,6 +359,12 @@ export function AsList({ list, state, empty, children }) {
   return list.length ? children : empty;
 }
 
+// wideOnly returns a column of a Table that a phone doesn't show. The column's cells need the class hide-s.
+export const wideOnly = (title) => ({ title, isWideOnly: true });
+
+const Heading = ({ column }) =>
+  column.isWideOnly ? html`<th class="hide-s">${column.title}</th>` : html`<th>${column}</th>`;
+
 // Table is a table that scrolls sideways if it must. It leaves out columns that are false.
 // On a phone, a stacked table wraps each row's cells instead, and shows their data-label in place of the header.
 export function Table({ label, columns, stacked = false, children }) {
@@ -366,7 +372,7 @@ export function Table({ label, columns, stacked = false, children }) {
     <table class=${stacked ? 'stacked' : undefined}>
       <thead>
         <tr>
-          ${columns.map((title) => title && html`<th>${title}</th>`)}
+          ${columns.map((column) => column && html`<${Heading} column=${column} />`)}
         </tr>
       </thead>
       <tbody>

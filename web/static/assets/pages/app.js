@@ -1,7 +1,7 @@
 import { html } from '../lib.js';
 import { app, call } from '../api.js';
 import { isJob, store, useStore, instancesOf, projectOf, stateOf, upCount, hasTerminal } from '../store.js';
-import { AppState, Empty, Head, Link, Tabs, showError, summary, toast, useTick } from '../ui.js';
+import { AppState, Empty, Head, Link, Table, Tabs, showError, summary, toast, useTick, wideOnly } from '../ui.js';
 import { AppCharts } from '../history.js';
 import { AppExplanation } from '../explanation.js';
 import { Log } from '../log.js';
@@ -138,6 +138,8 @@ const words = {
 function Instances({ a }) {
   const list = instancesOf(a),
     may = mayChange();
+  const details = ['Memory', 'CPU', 'Crashes', 'Revision'].map(wideOnly);
+  const columns = ['Index', 'State', 'Cell', ...details, may && html`<span class="sr">Actions</span>`];
   return html`<h2 class="section">Instances</h2>
     ${
       !list.length
@@ -152,25 +154,9 @@ function Instances({ a }) {
               }
             </p>
           <//>`
-        : html`<div class="card scroll" tabindex="0" role="region" aria-label="Instances">
-            <table class="stacked">
-              <thead>
-                <tr>
-                  <th>Index</th>
-                  <th>State</th>
-                  <th>Cell</th>
-                  <th class="hide-s">Memory</th>
-                  <th class="hide-s">CPU</th>
-                  <th class="hide-s">Crashes</th>
-                  <th class="hide-s">Revision</th>
-                  ${may && html`<th><span class="sr">Actions</span></th>`}
-                </tr>
-              </thead>
-              <tbody>
-                ${list.slice(0, 300).map((i) => html`<${Instance} key=${i.id} i=${i} may=${may} />`)}
-              </tbody>
-            </table>
-          </div>`
+        : html`<${Table} label="Instances" stacked columns=${columns}>
+            ${list.slice(0, 300).map((i) => html`<${Instance} key=${i.id} i=${i} may=${may} />`)}
+          <//>`
     }`;
 }
 

@@ -1,6 +1,6 @@
 import { html } from '../lib.js';
 import { store, useStore, sortedCells, stateOf } from '../store.js';
-import { Empty, Head, Rows, showError, toast } from '../ui.js';
+import { Empty, Head, Rows, Table, showError, toast } from '../ui.js';
 import { Brains } from '../brains.js';
 import { CellState, ClusterTabs } from './cluster.js';
 import { Gauge } from '../gauges.js';
@@ -110,36 +110,23 @@ export function Cell({ id }) {
     ${
       !list.length
         ? html`<p class="muted">No instances.</p>`
-        : html`<div class="card scroll" tabindex="0" role="region" aria-label="Instances">
-            <table>
-              <thead>
-                <tr>
-                  <th>App</th>
-                  <th>Index</th>
-                  <th>State</th>
-                  <th>Memory</th>
-                  <th>CPU</th>
-                </tr>
-              </thead>
-              <tbody>
-                ${list.slice(0, 300).map((i) => {
-                  const u = store.usage.get(i.id) ?? [0, 0];
-                  return html`<tr key=${i.id}>
-                    <td>
-                      <a class="appname" href=${'/apps/' + i.app}>
-                        <span class="chip" style=${{ '--c': colour(i.app) }}></span>
-                        ${i.app}
-                      </a>
-                    </td>
-                    <td>${i.index}</td>
-                    <td>${stateOf(i)}</td>
-                    <td>${bytes(u[0])}</td>
-                    <td>${percent(u[1])}</td>
-                  </tr>`;
-                })}
-              </tbody>
-            </table>
-          </div>`
+        : html`<${Table} label="Instances" columns=${['App', 'Index', 'State', 'Memory', 'CPU']}>
+            ${list.slice(0, 300).map((i) => {
+              const u = store.usage.get(i.id) ?? [0, 0];
+              return html`<tr key=${i.id}>
+                <td>
+                  <a class="appname" href=${'/apps/' + i.app}>
+                    <span class="chip" style=${{ '--c': colour(i.app) }}></span>
+                    ${i.app}
+                  </a>
+                </td>
+                <td>${i.index}</td>
+                <td>${stateOf(i)}</td>
+                <td>${bytes(u[0])}</td>
+                <td>${percent(u[1])}</td>
+              </tr>`;
+            })}
+          <//>`
     } <${VolumesOf} cell=${id} />
     <h2 class="section">Events</h2>
     <${EventList} query=${'cell=' + encodeURIComponent(id)} />`;

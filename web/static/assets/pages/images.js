@@ -1,7 +1,7 @@
 import { html, useEffect, useState } from '../lib.js';
 import { call, get } from '../api.js';
 import { poll } from '../poll.js';
-import { Checkbox, Empty, Failure, Head, ask } from '../ui.js';
+import { Checkbox, Empty, Failure, Head, Table, ask, wideOnly } from '../ui.js';
 import { isAdmin } from '../session.js';
 import { bytes, count, isSet, shortDigests, since } from '../format.js';
 
@@ -112,39 +112,29 @@ const toggle = (f, done) =>
 
 function Features({ list, done }) {
   return html`<h2 class="section">Features</h2>
-    <div class="card scroll" tabindex="0" role="region" aria-label="Features">
-      <table>
-        <thead>
-          <tr>
-            <th>Feature</th>
-            <th>State</th>
-            <th class="hide-s">Changed</th>
-            <th><span class="sr">Actions</span></th>
-          </tr>
-        </thead>
-        <tbody>
-          ${list.map(
-            (f) =>
-              html`<tr key=${f.name}>
-                <td>
-                  <b>${f.name}</b>
-                  <div class="reason">When enabled, ${f.about}.</div>
-                </td>
-                <td>${f.enabled ? 'enabled' : html`<b>disabled</b>`}</td>
-                <td class="hide-s muted">
-                  ${isSet(f.changed_at) ? `${since(f.changed_at)} ago by ${f.changed_by || 'lattice'}` : 'never'}
-                </td>
-                <td class="right">
-                  ${
-                    isAdmin() &&
-                    html`<button onClick=${() => toggle(f, done)}>${f.enabled ? 'Disable' : 'Enable'}</button>`
-                  }
-                </td>
-              </tr>`,
-          )}
-        </tbody>
-      </table>
-    </div>`;
+    <${Table}
+      label="Features"
+      columns=${['Feature', 'State', wideOnly('Changed'), html`<span class="sr">Actions</span>`]}
+    >
+      ${list.map(
+        (f) =>
+          html`<tr key=${f.name}>
+            <td>
+              <b>${f.name}</b>
+              <div class="reason">When enabled, ${f.about}.</div>
+            </td>
+            <td>${f.enabled ? 'enabled' : html`<b>disabled</b>`}</td>
+            <td class="hide-s muted">
+              ${isSet(f.changed_at) ? `${since(f.changed_at)} ago by ${f.changed_by || 'lattice'}` : 'never'}
+            </td>
+            <td class="right">
+              ${
+                isAdmin() && html`<button onClick=${() => toggle(f, done)}>${f.enabled ? 'Disable' : 'Enable'}</button>`
+              }
+            </td>
+          </tr>`,
+      )}
+    <//>`;
 }
 
 function Stored({ images }) {
@@ -171,23 +161,13 @@ function Stored({ images }) {
     ${
       !shown.length
         ? html`<p class="muted">None of ${count(images.length, 'image')} matches.</p>`
-        : html`<div class="card scroll" tabindex="0" role="region" aria-label="Images">
-              <table class="stacked">
-                <thead>
-                  <tr>
-                    <th>Image</th>
-                    <th class="hide-s">From</th>
-                    <th class="hide-s">On cells</th>
-                    <th>Size</th>
-                    <th class="hide-s">Last used</th>
-                    <th>Used by</th>
-                  </tr>
-                </thead>
-                <tbody>
-                  ${shown.slice(0, 500).map((i) => html`<${Row} key=${i.name + i.digest} i=${i} />`)}
-                </tbody>
-              </table>
-            </div>
+        : html`<${Table}
+              label="Images"
+              stacked
+              columns=${['Image', wideOnly('From'), wideOnly('On cells'), 'Size', wideOnly('Last used'), 'Used by']}
+            >
+              ${shown.slice(0, 500).map((i) => html`<${Row} key=${i.name + i.digest} i=${i} />`)}
+            <//>
             ${shown.length > 500 && html`<p class="muted">The first 500 of ${shown.length}: search for others.</p>`}`
     }`;
 }
@@ -240,28 +220,16 @@ function Registries({ list }) {
         ? html`<p class="muted">
             None configured. Public images work without it. To add a login: <code>ltc registry add HOST</code>
           </p>`
-        : html`<div class="card scroll" tabindex="0" role="region" aria-label="Other registries">
-            <table>
-              <thead>
-                <tr>
-                  <th>Registry</th>
-                  <th>User</th>
-                  <th>Connection</th>
-                  <th class="hide-s">Mirror</th>
-                </tr>
-              </thead>
-              <tbody>
-                ${list.map(
-                  (r) =>
-                    html`<tr key=${r.host}>
-                      <td><b>${r.host}</b></td>
-                      <td>${r.username || html`<span class="muted">none</span>`}</td>
-                      <td>${way(r)}</td>
-                      <td class="hide-s">${r.mirror || '–'}</td>
-                    </tr>`,
-                )}
-              </tbody>
-            </table>
-          </div>`
+        : html`<${Table} label="Other registries" columns=${['Registry', 'User', 'Connection', wideOnly('Mirror')]}>
+            ${list.map(
+              (r) =>
+                html`<tr key=${r.host}>
+                  <td><b>${r.host}</b></td>
+                  <td>${r.username || html`<span class="muted">none</span>`}</td>
+                  <td>${way(r)}</td>
+                  <td class="hide-s">${r.mirror || '–'}</td>
+                </tr>`,
+            )}
+          <//>`
     }`;
 }

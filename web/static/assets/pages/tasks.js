@@ -1,6 +1,6 @@
 import { html, useState } from '../lib.js';
 import { call } from '../api.js';
-import { AsList, Empty, Field, Head, ask, go } from '../ui.js';
+import { AsList, Empty, Field, Head, Table, ask, go, wideOnly } from '../ui.js';
 import { Log } from '../log.js';
 import { Explanation } from '../explanation.js';
 import { fullName, mayChange } from '../session.js';
@@ -136,33 +136,22 @@ export function Tasks() {
         value=${text}
         onInput=${(e) => setText(e.target.value)}
       />
-      <div class="card scroll" tabindex="0" role="region" aria-label="Tasks">
-        <table>
-          <thead>
-            <tr>
-              <th>Task</th>
-              <th>State</th>
-              <th class="hide-s">Image</th>
-              <th class="hide-s">Cell</th>
-              <th class="hide-s">Took</th>
-              <th>Created</th>
-            </tr>
-          </thead>
-          <tbody>
-            ${shown.slice(0, 500).map(
-              (t) =>
-                html`<tr key=${t.name}>
-                  <td><a class="appname" href=${'/tasks/' + t.name}>${t.name}</a></td>
-                  <td><${TaskState} t=${t} /></td>
-                  <td class="hide-s"><code title=${t.spec.image}>${shortDigests(t.spec.image ?? '')}</code></td>
-                  <td class="hide-s">${t.attempts?.at(-1)?.cell ?? '–'}</td>
-                  <td class="hide-s nowrap">${took(t)}</td>
-                  <td class="muted nowrap">${since(t.created_at)} ago</td>
-                </tr>`,
-            )}
-          </tbody>
-        </table>
-      </div>
+      <${Table}
+        label="Tasks"
+        columns=${['Task', 'State', wideOnly('Image'), wideOnly('Cell'), wideOnly('Took'), 'Created']}
+      >
+        ${shown.slice(0, 500).map(
+          (t) =>
+            html`<tr key=${t.name}>
+              <td><a class="appname" href=${'/tasks/' + t.name}>${t.name}</a></td>
+              <td><${TaskState} t=${t} /></td>
+              <td class="hide-s"><code title=${t.spec.image}>${shortDigests(t.spec.image ?? '')}</code></td>
+              <td class="hide-s">${t.attempts?.at(-1)?.cell ?? '–'}</td>
+              <td class="hide-s nowrap">${took(t)}</td>
+              <td class="muted nowrap">${since(t.created_at)} ago</td>
+            </tr>`,
+        )}
+      <//>
     <//>`;
 }
 
@@ -210,29 +199,17 @@ export function Task({ name }) {
     ${
       t.attempts?.length > 0 &&
       html`<h2 class="section">Attempts</h2>
-        <div class="card scroll">
-          <table>
-            <thead>
-              <tr>
-                <th>Cell</th>
-                <th>Began</th>
-                <th>Ended</th>
-                <th>Outcome</th>
-              </tr>
-            </thead>
-            <tbody>
-              ${t.attempts.map(
-                (a) =>
-                  html`<tr key=${a.id}>
-                    <td>${a.cell}</td>
-                    <td>${a.started_at ? moment(a.started_at) : '–'}</td>
-                    <td>${a.ended_at ? moment(a.ended_at) : '–'}</td>
-                    <td class=${a.failed ? 'bad' : ''}>${a.reason ?? (a.ended_at ? 'succeeded' : 'running')}</td>
-                  </tr>`,
-              )}
-            </tbody>
-          </table>
-        </div>`
+        <${Table} label="Attempts" columns=${['Cell', 'Began', 'Ended', 'Outcome']}>
+          ${t.attempts.map(
+            (a) =>
+              html`<tr key=${a.id}>
+                <td>${a.cell}</td>
+                <td>${a.started_at ? moment(a.started_at) : '–'}</td>
+                <td>${a.ended_at ? moment(a.ended_at) : '–'}</td>
+                <td class=${a.failed ? 'bad' : ''}>${a.reason ?? (a.ended_at ? 'succeeded' : 'running')}</td>
+              </tr>`,
+          )}
+        <//>`
     }
     <h2 class="section">Log</h2>
     <${Log} path=${'/apps/' + encodeURIComponent(name) + '/logs'} name=${name} />`;
