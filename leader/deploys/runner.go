@@ -19,22 +19,18 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
-	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"lattice/api"
 	"lattice/api/server"
 	"lattice/app"
-	"lattice/app/fork"
 	"lattice/app/human"
 	"lattice/app/sessions"
 	"lattice/apply"
 	"lattice/apply/source"
 	"lattice/internal/diskspace"
-	"lattice/internal/printable"
 	"lattice/internal/ratelimit"
 	"lattice/internal/safefs"
 	"lattice/internal/table"
@@ -228,79 +224,6 @@ func (r *Runner) Serve(ctx context.Context, api http.Handler) {
 
 // IsCompose reports whether a repository is a Compose project, given the names of the top-level files.
 func IsCompose(names []string) bool { return source.HasComposeFile(names) }
-
-// Check returns an ErrForbidden unless a user can deploy to a project now.
-func (r *Runner) Check(user, project string) error {
-	_, err := r.caller(app.Release{User: user, Project: project})
-	return err
-}
-
-func (r *Runner) caller(d app.Release) (app.Principal, error) {
-	who, err := r.user(d.User, d.UserID)
-	if err != nil {
-		return who, err
-	}
-	return who.ForDeploy(d)
-}
-
-// user returns the rights that a user has now, or an ErrForbidden. id may be empty.
-func (r *Runner) user(name, id string) (app.Principal, error) {
-	who, ok := r.cfg.Caller(name)
-	isNamesake := id != "" && id != who.ID
-	if !ok || isNamesake {
-		return app.Principal{}, app.Forbidden("the user %s, whose rights this has, was removed: set it up again as another user", name)
-	}
-	return who, nil
-}
-
-func newDeploy(req Request) app.Release {
-	subject, _, _ := strings.Cut(req.Subject, "\n")
-	return app.Release{
-		ID:         app.NewOperationID(),
-		Project:    req.Project,
-		Name:       cmp.Or(req.Name, req.Project),
-		Trigger:    req.Trigger,
-		User:       req.User,
-		Repository: req.Repository,
-		Commit:     req.Commit,
-		Subject:    excerpt(subject, maxSubjectBytes),
-		Checkout:   printableCheckout(req.Checkout),
-		UserID:     req.UserID,
-		State:      app.ReleaseQueued,
-		CreatedAt:  time.Now().UTC(),
-	}
-}
-
-// printableCheckout returns what a client has reported, with a subject that is short and safe to print.
-func printableCheckout(c app.Checkout) app.Checkout {
-	c.Subject = excerpt(printable.Line(c.Subject), maxSubjectBytes)
-	return c
-}
-
-// describe returns a new deploy for req, or why it is refused.
-func (r *Runner) describe(req Request) (app.Release, error) {
-	d := newDeploy(req)
-	if err := (app.Project{Name: d.Project}).Validate(); err != nil {
-		return d, err
-	}
-	if (app.Project{Name: d.Name}).Validate() != nil && d.Trigger != app.TriggerVariables { // a local deploy may have named the set
-		return d, app.Invalid("invalid name %.100q: use a-z, 0-9 and hyphens", d.Name)
-	}
-	if req.Path != "" && !filepath.IsLocal(req.Path) {
-		return d, app.Invalid("invalid path %.100q: use a relative path in the repository", req.Path)
-	}
-
-	if p := r.project(d.Project); p.Fork != nil {
-		d.Name = fork.SetName(p, d.Name)
-	}
-
-	who, err := r.caller(d)
-	d.UserID = who.ID
-	if err != nil {
-		return d, err
-	}
-	return d, fork.CheckReserved(r.project(d.Project))
-}
 
 // Run deploys, and writes the output to out, which may be nil, in whole lines. The error isn't part of the output, and
 // is nil only if the deploy has succeeded. If ctx ends, the deploy is cancelled. A refused deploy has no ID, and leaves

@@ -1,0 +1,85 @@
+package deploys
+
+import (
+	"cmp"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"lattice/app"
+	"lattice/app/fork"
+	"lattice/internal/printable"
+)
+
+// Check returns an ErrForbidden unless a user can deploy to a project now.
+func (r *Runner) Check(user, project string) error {
+	_, err := r.caller(app.Release{User: user, Project: project})
+	return err
+}
+
+func (r *Runner) caller(d app.Release) (app.Principal, error) {
+	who, err := r.user(d.User, d.UserID)
+	if err != nil {
+		return who, err
+	}
+	return who.ForDeploy(d)
+}
+
+// user returns the rights that a user has now, or an ErrForbidden. id may be empty.
+func (r *Runner) user(name, id string) (app.Principal, error) {
+	who, ok := r.cfg.Caller(name)
+	isNamesake := id != "" && id != who.ID
+	if !ok || isNamesake {
+		return app.Principal{}, app.Forbidden("the user %s, whose rights this has, was removed: set it up again as another user", name)
+	}
+	return who, nil
+}
+
+func newDeploy(req Request) app.Release {
+	subject, _, _ := strings.Cut(req.Subject, "\n")
+	return app.Release{
+		ID:         app.NewOperationID(),
+		Project:    req.Project,
+		Name:       cmp.Or(req.Name, req.Project),
+		Trigger:    req.Trigger,
+		User:       req.User,
+		Repository: req.Repository,
+		Commit:     req.Commit,
+		Subject:    excerpt(subject, maxSubjectBytes),
+		Checkout:   printableCheckout(req.Checkout),
+		UserID:     req.UserID,
+		State:      app.ReleaseQueued,
+		CreatedAt:  time.Now().UTC(),
+	}
+}
+
+// printableCheckout returns what a client has reported, with a subject that is short and safe to print.
+func printableCheckout(c app.Checkout) app.Checkout {
+	c.Subject = excerpt(printable.Line(c.Subject), maxSubjectBytes)
+	return c
+}
+
+// describe returns a new deploy for req, or why it is refused.
+func (r *Runner) describe(req Request) (app.Release, error) {
+	d := newDeploy(req)
+	if err := (app.Project{Name: d.Project}).Validate(); err != nil {
+		return d, err
+	}
+	if (app.Project{Name: d.Name}).Validate() != nil && d.Trigger != app.TriggerVariables { // a local deploy may have named the set
+		return d, app.Invalid("invalid name %.100q: use a-z, 0-9 and hyphens", d.Name)
+	}
+	if req.Path != "" && !filepath.IsLocal(req.Path) {
+		return d, app.Invalid("invalid path %.100q: use a relative path in the repository", req.Path)
+	}
+
+	if p := r.project(d.Project); p.Fork != nil {
+		d.Name = fork.SetName(p, d.Name)
+	}
+
+	who, err := r.caller(d)
+	d.UserID = who.ID
+	if err != nil {
+		return d, err
+	}
+	return d, fork.CheckReserved(r.project(d.Project))
+}
