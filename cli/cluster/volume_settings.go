@@ -41,8 +41,8 @@ A volume's own settings come first, then those in its app's file, its project's 
 value inherit clears a setting, so that the next of these applies.
 
 A volume is a plain directory until it gets any of these. It's then converted to a btrfs image while its
-app runs, and the app is restarted once. A busy database is about half as fast there. To undo this, use
---snapshots off, which deletes the snapshots.` + volumeArgumentHelp,
+app runs, and the app is restarted once. A busy database is two to three times slower there. To undo
+this, use --snapshots off, which deletes the snapshots.` + volumeArgumentHelp,
 		Example: st.Program + " volume set db --snapshot-every @hourly --keep-snapshots 24\n" +
 			st.Program + " volume set db/data/0 --size 10G\n" +
 			st.Program + " volume set --project shop --copies 1\n" +

@@ -86,7 +86,7 @@ function edit({ subject, argument, scope, current, proposed = {}, canInherit = f
     command: (f) => options(f) && `ltc volume set ${argument} ${options(f)}`,
     effect: (f) =>
       f.snapshots && !before.snapshots
-        ? 'The apps restart once while their volumes are converted, and a busy database then writes about half as fast.'
+        ? 'The apps restart once while their volumes are converted, and a busy database gets two to three times slower.'
         : "The new settings apply from now on, and the current data doesn't change.",
     body: (f, set) => {
       const change = (key, value) => {
