@@ -1,7 +1,5 @@
 package clustertest_test
 
-import ()
-
 // validBodies has a body for each path with which users of a project can change something. The server would
 // accept it for an object of the caller's own project.
 var validBodies = map[string]string{
