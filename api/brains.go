@@ -1,7 +1,7 @@
 package api
 
-// BrainsHeader is in every response of a cluster with several brains. The value lists the host:port of their APIs,
-// separated by commas, with the leader first.
+// BrainsHeader is in every response of a cluster with several brains, and in those that a removed brain still passes
+// on. The value lists the host:port of the brains' APIs, separated by commas, with the leader first.
 const BrainsHeader = "Lattice-Brains"
 
 // NoLeaderHeader is in the response of a brain that has no leader, whatever the format of the body.

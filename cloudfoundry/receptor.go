@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"maps"
-	"net"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -87,7 +86,7 @@ func IsLocal(r *http.Request) bool {
 	if err != nil || r.Header.Get("X-Forwarded-For")+r.Header.Get("Forwarded") != "" {
 		return false
 	}
-	own, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
+	own, _ := r.Context().Value(http.LocalAddrContextKey).(interface{ AddrPort() netip.AddrPort })
 	return peer.Addr().IsLoopback() || (own != nil && own.AddrPort().Addr().Unmap() == peer.Addr().Unmap())
 }
 

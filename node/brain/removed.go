@@ -7,7 +7,9 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 
+	"lattice/api"
 	"lattice/app"
 	"lattice/auth"
 	"lattice/node/cell"
@@ -83,11 +85,25 @@ func becomeCell(c config.Common, log *slog.Logger) error {
 	}
 
 	if _, err := os.Stat(filepath.Join(dir, store.KeyFile)); err == nil && len(local.Brains) > 0 { // later, the cell knows better
-		if err := credentials.Update(func(j *auth.CredentialsFile) { j.URL, j.Brain = "https://"+local.Brains[0].API, "" }); err != nil {
+		if err := credentials.Update(func(j *auth.CredentialsFile) { turnTo(j, local.Brains) }); err != nil {
 			return err
 		}
 	}
 	return retire(dir, log)
+}
+
+// turnTo makes j begin at the first of brains, which reported the removal. That brain may have been removed too while
+// this one was stopping, so j keeps the addresses that it has learned meanwhile, until a leader lists the real ones.
+func turnTo(j *auth.CredentialsFile, brains []api.BrainEntry) {
+	urls := append(slices.Clone(j.Brains), j.URL)
+	for _, b := range brains {
+		urls = append(urls, "https://"+b.API)
+	}
+	slices.Sort(urls)
+
+	j.Brains = slices.Compact(urls)
+	j.URL = "https://" + brains[0].API
+	j.Brain = ""
 }
 
 // goOnAsCell runs the cell and the router of a brain that has ended with removed, which is a quorum.ErrRemoved.

@@ -125,6 +125,48 @@ func TestFromOneBrainToThreeAndBack(t *testing.T) {
 	}
 }
 
+// A brain takes some seconds to stop, in which the leader that reported its removal may be removed too.
+func TestRemovedBrainOutlastsTheNextLeader(t *testing.T) {
+	tier.Long(t, "brains")
+	t.Parallel()
+	c := clustertest.NewWithCell(t)
+	c.AddBrainWithCell("second")
+	c.AddBrainWithCell("third")
+	waitRoles(t, c, "follower follower leader")
+
+	first := c.Leader()
+	removeBrain(t, c, first)
+	waitRoles(t, c, "leader learner")
+	waitRemoved(c, first)
+
+	second := c.Leader()
+	removeBrain(t, c, second)
+	waitRoles(t, c, "leader")
+	waitRemoved(c, second)
+
+	last := c.Leader()
+	c.Wait("the first brain's cell knows that "+last.Name+" is the only brain", func() bool {
+		j := must(auth.OpenCredentials(filepath.Join(first.DataDir, "cell", "join.json")))(t).Get()
+		return len(j.Brains) == 0 && j.URL == "https://"+last.API && j.Brain == j.Gossip[0]
+	})
+
+	// With the key back in its place, the first brain is as it was before it had finished stopping.
+	first.Stop()
+	dir := filepath.Join(first.DataDir, "brain")
+	retired := must(filepath.Glob(dir + ".removed-*"))(t)[0]
+	if err := os.Rename(filepath.Join(retired, store.KeyFile), filepath.Join(dir, store.KeyFile)); err != nil {
+		t.Fatal(err)
+	}
+	first.Start()
+	waitRemoved(c, first)
+
+	c.Create("web", 3, app.Spec{})
+	isOnFirst := func(in app.Instance) bool { return in.Cell == first.Name }
+	if instances := c.Status("web").Instances; !slices.ContainsFunc(instances, isOnFirst) {
+		t.Errorf("no instance runs on %s: %+v", first.Name, instances)
+	}
+}
+
 func TestJoinsThatFailLeaveOneBrain(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel()

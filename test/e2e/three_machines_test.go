@@ -213,6 +213,7 @@ func TestThreeMachinesShrinkToOneBrain(t *testing.T) {
 	c.powerOff(last)
 	c.powerOn(last)
 	c.accepts(last)
+	last.running("web", 3, anywhere) // the former brains' cells have reported again
 }
 
 // TestDocsOnThreeMachines follows the page on three Debians, and then upgrades them one by one under load.

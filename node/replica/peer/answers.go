@@ -17,10 +17,12 @@ import (
 )
 
 // Handler wraps the API's handler h for a term, so that clients can switch between brains: responses list all brains if
-// there are several, and api.LeaderPath answers.
+// the client may need another one, and api.LeaderPath answers.
 func (p *Ports) Handler(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if all, _ := p.cfg.Brains(); len(all) > 1 {
+		// A removed brain passes connections on until it has stopped. Its clients then need the address of the only brain.
+		_, isPassed := r.Context().Value(http.LocalAddrContextKey).(standbyAddr)
+		if all, _ := p.cfg.Brains(); len(all) > 1 || isPassed {
 			var addresses []string
 			for _, b := range all {
 				if b.Name == p.cfg.Name {

@@ -22,6 +22,9 @@ type passHeader struct {
 	Server netip.AddrPort `json:"server"` // the standby's end
 }
 
+// A standbyAddr is the local address of a connection that was passed through: the standby's end.
+type standbyAddr struct{ *net.TCPAddr }
+
 // dial connects to another brain.
 func (p *Ports) dial(ctx context.Context, address, protocol string) (*tls.Conn, error) {
 	cfg, err := p.tlsConfig(protocol)
@@ -150,7 +153,7 @@ func (p *Ports) servePeer(ctx context.Context, c *conn) bool {
 	}
 
 	_ = c.SetDeadline(time.Time{})
-	c.local = net.TCPAddrFromAddrPort(header.Server)
+	c.local = standbyAddr{net.TCPAddrFromAddrPort(header.Server)}
 	if !header.Client.Addr().IsLoopback() || addrPort(c.RemoteAddr()).Addr().IsLoopback() { // else the client is the standby's machine
 		c.remote = net.TCPAddrFromAddrPort(header.Client)
 	}

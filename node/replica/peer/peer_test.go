@@ -392,6 +392,25 @@ func TestAClientLeavesABrainInTheMinority(t *testing.T) {
 	}
 }
 
+// A removed brain passes connections on until it has stopped, also to a leader that is the only brain by then.
+func TestAClientLeavesARemovedBrainForTheOnlyOne(t *testing.T) {
+	c := newCluster(t)
+	only := c.brains[0]
+	cl := c.client(1)
+
+	alone := slices.Clone((*only.sees.Load())[:1])
+	only.sees.Store(&alone)
+	must(cl.Info(t.Context()))
+
+	c.brains[1].cable.pulled.Store(true)
+	if _, err := cl.Info(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if known := cl.Addresses(); !slices.Equal(known, []string{only.url}) {
+		t.Errorf("the client knows %v, want only %s", known, only.url)
+	}
+}
+
 func TestSilentClientsLockNobodyOut(t *testing.T) {
 	c := newCluster(t)
 	ended := make(chan struct{}, 300)
