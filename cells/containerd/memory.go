@@ -110,10 +110,14 @@ func (r *Runtime) Memory() cells.Memory {
 	anonymousBytes, err1 := cgroupField(stat, anonymous)
 	sharedBytes, err2 := cgroupField(stat, shared)
 	limit, err3 := r.memoryLimit("")
-	if errors.Join(err1, err2, err3) != nil {
+	charged, err4 := cgroupNumber(r.memoryFile("", "memory.usage_in_bytes", "memory.current"))
+	if errors.Join(err1, err2, err3, err4) != nil {
 		return cells.Memory{}
 	}
-	return cells.Memory{Free: max(0, limit-anonymousBytes-sharedBytes), Total: limit}
+
+	// After a kill, memory.stat can count the dead process for another two seconds. The charge is up to date, but includes caches.
+	used := min(anonymousBytes+sharedBytes, charged)
+	return cells.Memory{Free: max(0, limit-used), Total: limit}
 }
 
 // chooseMemoryLimit sets r.memoryBudget, and applies it to the containers that are already running.
