@@ -43,22 +43,32 @@ func (c *Link) applyAddresses(ctx context.Context) error {
 // a brain, but only a real brain has a certificate of the cluster's CA.
 func (c *Cell) followBrain(ctx context.Context) error {
 	living := map[string]bool{}
-	for failed := false; ; {
+	var failed, reached bool // by the last attempt at another address
+	for {
 		changed := c.members.Changed()
+		j := c.credentials.Get()
+		members := c.members.Members()
+
+		urls := movedBrain(j, members)
+		if len(urls) == 0 && !reached { // once is enough, because a cell's machine may have a proxy for the brain
+			urls = pastFormerBrain(j.URL, members)
+		}
+
 		var retry <-chan time.Time
 		if known := c.client.Addresses(); len(known) > 1 {
-			if url := livingBrain(known, living, c.members.Members()); url != "" {
+			if url := livingBrain(known, living, members); url != "" {
 				c.log.Info("the brain that this cell used is gone, switching to another", "from", known[0], "to", url)
 				if err := c.client.Reconnect(url); err != nil {
 					c.log.Warn("a brain announces an invalid address", "err", err)
 				}
 			}
-		} else if urls := movedBrain(c.credentials.Get(), c.members.Members()); len(urls) > 0 {
+		} else if len(urls) > 0 {
 			err := c.connectAt(ctx, urls)
 			if err != nil && !failed && ctx.Err() == nil {
 				c.log.Warn("can't reach the brain at its new address, retrying", "err", err)
 			}
 			failed = err != nil
+			reached = err == nil
 			retry = time.After(findBrainRetry)
 		}
 
@@ -105,15 +115,16 @@ func (c *Link) rememberBrains(urls []string) {
 		return
 	}
 
-	err := c.credentials.Update(func(j *auth.CredentialsFile) {
+	remember := func(j *auth.CredentialsFile) {
 		j.Brains = all
 		if len(all) == 1 {
 			j.URL = all[0]
 			j.Brains = nil
 		}
-	})
-	if err != nil {
+	}
+	if err := c.credentials.Update(remember); err != nil {
 		c.log.Warn("can't save the addresses of the brains, so after a restart this cell may need longer to find one", "err", err)
+		c.credentials.UpdateInMemory(remember)
 	}
 }
 
@@ -153,6 +164,35 @@ func movedBrain(j auth.CredentialsFile, members []cluster.Member) (urls []string
 		urls = slices.Insert(urls, 0, j.URL)
 	}
 	return urls
+}
+
+// pastFormerBrain returns saved and then the URLs of the brains, if gossip has a member at saved's host, but no brain.
+// Otherwise the result is nil. Version 0.3.0 could save such a URL when two brains were removed at once.
+func pastFormerBrain(saved string, members []cluster.Member) []string {
+	u, err := url.Parse(saved)
+	if err != nil {
+		return nil
+	}
+
+	var brains []string
+	hasMember := false
+	for _, m := range members {
+		host, _, _ := net.SplitHostPort(m.Address)
+		isThere := host == u.Hostname()
+		switch {
+		case m.Meta.API == "":
+			hasMember = hasMember || isThere
+		case isThere:
+			return nil
+		default:
+			brains = append(brains, "https://"+m.Meta.API)
+		}
+	}
+
+	if !hasMember || len(brains) == 0 {
+		return nil
+	}
+	return slices.Insert(brains, 0, saved)
 }
 
 // brainOf returns the gossip address of the brain, which lists itself first.

@@ -29,6 +29,25 @@ func TestMovedBrain(t *testing.T) {
 	}
 }
 
+func TestPastFormerBrain(t *testing.T) {
+	for _, tt := range []struct{ name, saved, brain, want string }{
+		{"it is the brain's", "https://10.0.0.1:7443", "10.0.0.1", ""},
+		{"it is a cell's", "https://10.0.0.2:7443", "10.0.0.1", "https://10.0.0.2:7443 https://10.0.0.1:7443"},
+		{"the brain shares the cell's machine", "https://10.0.0.2:7443", "10.0.0.2", ""},
+		{"there is no brain", "https://10.0.0.2:7443", "", ""},
+		{"it is a name", "https://brain:7443", "10.0.0.1", ""},
+		{"it is a proxy outside the cluster", "https://10.9.9.9:443", "10.0.0.1", ""},
+	} {
+		members := []cluster.Member{{Address: "10.0.0.2:7947", Meta: cluster.Meta{Cell: "c"}}}
+		if tt.brain != "" {
+			members = append(members, cluster.Member{Address: tt.brain + ":7946", Meta: cluster.Meta{API: tt.brain + ":7443"}})
+		}
+		if got := strings.Join(pastFormerBrain(tt.saved, members), " "); got != tt.want {
+			t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)
+		}
+	}
+}
+
 func TestLivingBrain(t *testing.T) {
 	urls := func(hosts string) (all []string) {
 		for _, host := range strings.Fields(hosts) {

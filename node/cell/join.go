@@ -112,7 +112,7 @@ func (c *Cell) findBrain(ctx context.Context, s *auth.Credentials, urls []string
 		switch {
 		case failed == nil:
 			found := func(now *auth.CredentialsFile) {
-				now.URL = url
+				now.URL = j.URL
 				now.Brain = brainOf(j.Membership)
 				now.Membership = j.Membership
 			}
@@ -237,7 +237,8 @@ func Joined(ctx context.Context, c config.Common, token config.Secret) (bool, er
 	return !errors.Is(fetchMembership(ctx, c.Net, s, &j), app.ErrUnauthorized), nil
 }
 
-// fetchMembership sets j.Membership to what the brain at j.URL says now.
+// fetchMembership sets j.Membership to what the brain at j.URL says now. If one of j.Brains answers instead, that
+// becomes j.URL.
 func fetchMembership(ctx context.Context, network netstack.Network, s *auth.Credentials, j *auth.CredentialsFile) error {
 	brain, err := client.New(client.Config{
 		URL:         j.URL,
@@ -259,6 +260,7 @@ func fetchMembership(ctx context.Context, network netstack.Network, s *auth.Cred
 		return enough
 	})
 	if errors.Is(err, enough) {
+		j.URL = brain.URL()
 		return nil
 	}
 	return err

@@ -134,16 +134,7 @@ func TestRemovedBrainOutlastsTheNextLeader(t *testing.T) {
 	c.AddBrainWithCell("third")
 	waitRoles(t, c, "follower follower leader")
 
-	first := c.Leader()
-	removeBrain(t, c, first)
-	waitRoles(t, c, "leader learner")
-	waitRemoved(c, first)
-
-	second := c.Leader()
-	removeBrain(t, c, second)
-	waitRoles(t, c, "leader")
-	waitRemoved(c, second)
-
+	first, _ := shrinkToOneBrain(t, c)
 	last := c.Leader()
 	c.Wait("the first brain's cell knows that "+last.Name+" is the only brain", func() bool {
 		j := must(auth.OpenCredentials(filepath.Join(first.DataDir, "cell", "join.json")))(t).Get()
@@ -159,12 +150,76 @@ func TestRemovedBrainOutlastsTheNextLeader(t *testing.T) {
 	}
 	first.Start()
 	waitRemoved(c, first)
+	wantInstanceOn(t, c, first, "web", 3)
+}
 
-	c.Create("web", 3, app.Spec{})
-	isOnFirst := func(in app.Instance) bool { return in.Cell == first.Name }
-	if instances := c.Status("web").Instances; !slices.ContainsFunc(instances, isOnFirst) {
-		t.Errorf("no instance runs on %s: %+v", first.Name, instances)
+// shrinkToOneBrain removes two of three brains, each while it leads, and returns them.
+func shrinkToOneBrain(t *testing.T, c *clustertest.Cluster) (first, second *clustertest.Node) {
+	t.Helper()
+	first = c.Leader()
+	removeBrain(t, c, first)
+	waitRoles(t, c, "leader learner")
+	waitRemoved(c, first)
+
+	second = c.Leader()
+	removeBrain(t, c, second)
+	waitRoles(t, c, "leader")
+	waitRemoved(c, second)
+	return first, second
+}
+
+// wantInstanceOn creates an app with an instance for each cell, and fails the test unless one of them runs on n.
+func wantInstanceOn(t *testing.T, c *clustertest.Cluster, n *clustertest.Node, name string, cells int) {
+	t.Helper()
+	c.Create(name, cells, app.Spec{})
+	isOnNode := func(in app.Instance) bool { return in.Cell == n.Name }
+	if instances := c.Status(name).Instances; !slices.ContainsFunc(instances, isOnNode) {
+		t.Errorf("no instance runs on %s: %+v", n.Name, instances)
 	}
+}
+
+func TestCellThatCanSaveNothingFollowsTheBrains(t *testing.T) {
+	tier.Long(t, "brains")
+	t.Parallel()
+	c := clustertest.NewWithCell(t)
+	c.AddBrainWithCell("second")
+	c.AddBrainWithCell("third")
+	waitRoles(t, c, "follower follower leader")
+
+	cell := c.AddCell("full")
+	path := filepath.Join(cell.DataDir, "cell", "join.json")
+	c.Wait("the cell knows all brains", func() bool { return len(must(auth.OpenCredentials(path))(t).Get().Brains) == 3 })
+	c.Wait("a directory is in the way of the cell's credentials", func() bool {
+		return os.Remove(path) == nil && os.Mkdir(path, 0o700) == nil
+	})
+
+	shrinkToOneBrain(t, c)
+	wantInstanceOn(t, c, cell, "web", 4)
+}
+
+// Version 0.3.0 could leave a cell with the address of a former brain, together with the real brain's gossip address.
+func TestCellLeavesTheAddressOfAFormerBrain(t *testing.T) {
+	tier.Long(t, "brains")
+	t.Parallel()
+	c := clustertest.NewWithCell(t)
+	c.AddBrainWithCell("second")
+	c.AddBrainWithCell("third")
+	waitRoles(t, c, "follower follower leader")
+	first, second := shrinkToOneBrain(t, c)
+
+	path := filepath.Join(first.DataDir, "cell", "join.json")
+	c.Wait("the cell knows the only brain", func() bool {
+		j := must(auth.OpenCredentials(path))(t).Get()
+		return len(j.Brains) == 0 && j.Brain == j.Gossip[0]
+	})
+
+	first.Stop()
+	if err := must(auth.OpenCredentials(path))(t).Update(func(j *auth.CredentialsFile) { j.URL = "https://" + second.API }); err != nil {
+		t.Fatal(err)
+	}
+	first.Start()
+	waitRemoved(c, first)
+	wantInstanceOn(t, c, first, "web", 3)
 }
 
 func TestJoinsThatFailLeaveOneBrain(t *testing.T) {
