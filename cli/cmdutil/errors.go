@@ -134,7 +134,7 @@ func startHint(err error) string {
 	if t.StartCommand == "" || !strings.Contains(err.Error(), t.URL) {
 		return ""
 	}
-	return "Lattice isn't running on this machine. To start it, run: " + t.StartCommand
+	return "Lattice doesn't answer on this machine. To start it, run: " + t.StartCommand
 }
 
 // PrintError prints err with any details, remedies and hint.

@@ -28,7 +28,13 @@ func logIn(ctx context.Context, st *cmdutil.Streams, ltc string, t cmdutil.Targe
 }
 
 // logInToRunning logs the user who has called sudo in to the brain that is already running on this machine, if there are both.
+// On a former brain, it says how to log in instead.
 func logInToRunning(ctx context.Context, st *cmdutil.Streams, cfg config.BrainConfig) {
+	if brain.IsRemoved(cfg.Common) {
+		st.Info("%s", brain.RemovedNote)
+		return
+	}
+
 	u := sudouser.Find()
 	if u == nil {
 		return

@@ -63,6 +63,10 @@ func checkIsBrain(c config.Common) error {
 
 var errRemovedBefore = fmt.Errorf("%w earlier", quorum.ErrRemoved)
 
+// RemovedNote is for somebody who starts Lattice on a former brain that has a cell.
+const RemovedNote = "This machine was removed from the brains of its cluster, and continues as a cell with a router.\n" +
+	"If ltc gets no answer here, log in to one of the brains with 'ltc login HOST'."
+
 // IsRemoved reports whether the machine is a former brain that was removed from the cluster.
 func IsRemoved(c config.Common) bool {
 	local, err := quorum.Inspect(brainDir(c))
@@ -118,13 +122,16 @@ func goOnAsCell(
 		return fmt.Errorf("%w, and restarts as a cell", quorum.ErrRemoved)
 	}
 
-	const note = "This machine was removed from the brains of its cluster, and continues as a cell with a router."
 	log.Warn("this machine was removed from the brains of its cluster, and continues as a cell with a router")
 	cfg.Cell.Router = &cfg.Brain.Router
+	if cfg.Brain.Token == "" { // without a token to become a brain again, --join tells the cell where the brain is
+		cfg.Cell.Join = cfg.Brain.Join
+	}
 
 	return cell.Run(ctx, cfg.Cell, host, fw, version, log, func(r cell.Ready) {
 		if errors.Is(removed, errRemovedBefore) {
-			ready(Ready{Roles: "cell " + r.ID + " and router", Note: note, DataDir: r.DataDir, Firewall: r.Firewall, Service: r.Service})
+			roles := "cell " + r.ID + " and router"
+			ready(Ready{Roles: roles, Note: RemovedNote, DataDir: r.DataDir, Firewall: r.Firewall, Service: r.Service})
 		}
 	})
 }
