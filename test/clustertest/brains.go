@@ -73,6 +73,7 @@ func (c *Cluster) AddBrainWithCell(id string, flags ...string) *Node {
 	}
 
 	c.configure(n, &cfg.Brain.Common, &cfg.Cell.Common)
+	n.UpConfig = &cfg
 	n.host = c.newHost(n.machine)
 	n.run = func(ctx context.Context, ready func()) error {
 		return brain.RunWithCell(ctx, cfg, n.host.open, nil, "test", c.output.logger(id), func(brain.Ready) { ready() })

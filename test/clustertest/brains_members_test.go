@@ -207,19 +207,45 @@ func TestCellLeavesTheAddressOfAFormerBrain(t *testing.T) {
 	waitRoles(t, c, "follower follower leader")
 	first, second := shrinkToOneBrain(t, c)
 
-	path := filepath.Join(first.DataDir, "cell", "join.json")
+	stopWithBrainAddress(t, c, first, second.API)
+	first.Start()
+	waitRemoved(c, first)
+	wantInstanceOn(t, c, first, "web", 3)
+}
+
+func TestFormerBrainJoinsAtTheGivenAddressWithoutAToken(t *testing.T) {
+	tier.Long(t, "brains")
+	t.Parallel()
+	c := clustertest.NewWithCell(t)
+	former := c.AddBrainWithCell("second")
+	waitRoles(t, c, "leader learner")
+	removeBrain(t, c, former)
+	waitRoles(t, c, "leader")
+	waitRemoved(c, former)
+
+	const noMachine = "192.0.2.1:7443"
+	stopWithBrainAddress(t, c, former, noMachine)
+	former.UpConfig.Brain.Join = c.Leader().API
+	former.UpConfig.Brain.Token = ""
+	former.Start()
+	waitRemoved(c, former)
+	wantInstanceOn(t, c, former, "web", 2)
+}
+
+// stopWithBrainAddress stops n once its cell knows that there is only one brain, and replaces the saved address of
+// that brain's API.
+func stopWithBrainAddress(t *testing.T, c *clustertest.Cluster, n *clustertest.Node, address string) {
+	t.Helper()
+	path := filepath.Join(n.DataDir, "cell", "join.json")
 	c.Wait("the cell knows the only brain", func() bool {
 		j := must(auth.OpenCredentials(path))(t).Get()
 		return len(j.Brains) == 0 && j.Brain == j.Gossip[0]
 	})
 
-	first.Stop()
-	if err := must(auth.OpenCredentials(path))(t).Update(func(j *auth.CredentialsFile) { j.URL = "https://" + second.API }); err != nil {
+	n.Stop()
+	if err := must(auth.OpenCredentials(path))(t).Update(func(j *auth.CredentialsFile) { j.URL = "https://" + address }); err != nil {
 		t.Fatal(err)
 	}
-	first.Start()
-	waitRemoved(c, first)
-	wantInstanceOn(t, c, first, "web", 3)
 }
 
 func TestJoinsThatFailLeaveOneBrain(t *testing.T) {

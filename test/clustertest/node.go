@@ -28,6 +28,7 @@ type Node struct {
 	HTTP, HTTPS string // the addresses of the node's router, if any
 	DataDir     string
 	Config      *config.BrainConfig // for the next start; only set by New and AddBrain
+	UpConfig    *config.UpConfig    // for the next start; only set by AddBrainWithCell
 	flags       []string            // that it was started with
 	run         func(ctx context.Context, ready func()) error
 	stop        func() // waits until the process has ended; nil: it never ran
