@@ -21,6 +21,7 @@ import (
 	"lattice/auth"
 	"lattice/internal/table"
 	"lattice/store/storetest"
+	"lattice/test/virtualtime"
 )
 
 const life = 30 * 24 * time.Hour
@@ -86,7 +87,7 @@ func refused(t *testing.T, err error, words string) {
 }
 
 func TestEndedTokensAreRefusedWithReason(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		_, short := c.token(time.Minute, 0)
 		id, revoked := c.token(time.Hour, 0)
@@ -119,7 +120,7 @@ func TestEndedTokensAreRefusedWithReason(t *testing.T) {
 }
 
 func TestTokensAreListedWithoutSecretAndPruned(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		_, token := c.token(time.Hour, 5)
 		c.mustJoin(token, "a")
@@ -234,7 +235,7 @@ func TestBadCertificateRequestsAreRefused(t *testing.T) {
 }
 
 func TestRenewalKeepsACellIn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		_, token := c.token(time.Hour, 0)
 		first := c.mustJoin(token, "c1")

@@ -10,6 +10,7 @@ import (
 
 	"lattice/app"
 	"lattice/internal/table"
+	"lattice/test/virtualtime"
 )
 
 var (
@@ -44,7 +45,7 @@ func newBench(t *testing.T, store table.Store) *bench {
 }
 
 func inVirtualTime(t *testing.T, test func(*bench)) {
-	synctest.Test(t, func(t *testing.T) { test(newBench(t, &table.Memory{})) })
+	virtualtime.Test(t, func(t *testing.T) { test(newBench(t, &table.Memory{})) })
 }
 
 // A job is an operation that works until it is finished or cancelled.

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"lattice/test/race"
 	"lattice/test/tier"
 )
 
@@ -355,7 +356,7 @@ func TestCommonRequestAllocatesNothing(t *testing.T) {
 			t.Fatalf("got %q, %v", in[:n], err)
 		}
 	})
-	if n > 0 && !raced {
+	if n > 0 && !race.Enabled { // the race detector empties sync.Pools at random
 		t.Errorf("%v allocations a request", n)
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/test/virtualtime"
 )
 
 // slowLogs calls work for each search.
@@ -44,7 +45,7 @@ func TestExpensiveRequestsWaitForTheirUser(t *testing.T) {
 			run(app.WithPrincipal(c.Request.Context(), callerOf(c)), nil)
 		}},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			var begun atomic.Int32
 			finish := make(chan struct{})
 			work := func() { begun.Add(1); <-finish }
@@ -76,7 +77,7 @@ func TestExpensiveRequestsWaitForTheirUser(t *testing.T) {
 }
 
 func TestRightPasswordsAreLimitedForEachAddress(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		l := newLoginLimiter()
 		password := api.LoginRequest{Name: "ann", Password: "right"}
 		login := func(addr string, r api.LoginRequest, want error) {
@@ -101,7 +102,7 @@ func TestRightPasswordsAreLimitedForEachAddress(t *testing.T) {
 }
 
 func TestGuessingLocksNobodyOut(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		l := newLoginLimiter()
 		checked := 0
 		login := func(addr string, result error) error {

@@ -25,6 +25,7 @@ import (
 	"lattice/internal/memnet"
 	"lattice/internal/notify"
 	"lattice/test/fakehost"
+	"lattice/test/virtualtime"
 
 	"lattice/app/wire"
 )
@@ -39,7 +40,7 @@ func scenario(t *testing.T, test func(*cell)) {
 		runs = 2
 	}
 	for seed := range uint64(runs) {
-		synctest.Test(t, func(t *testing.T) { test(newCell(t, seed)) })
+		virtualtime.Test(t, func(t *testing.T) { test(newCell(t, seed)) })
 	}
 }
 

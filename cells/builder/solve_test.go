@@ -6,11 +6,12 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/moby/buildkit/cache"
 	"github.com/moby/buildkit/client"
+
+	"lattice/test/virtualtime"
 )
 
 // engineWithLayer returns an engine whose cache has the given limit in bytes, and holds a layer with a file of 1 MiB.
@@ -78,7 +79,7 @@ func TestCacheLimitCoversLayersThatAreReleasedLate(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			e, layer, file := engineWithLayer(t, tt.limit, tt.isMutable)
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				release := time.AfterFunc(tt.heldFor, func() { layer.Release(t.Context()) })
 				defer release.Stop()
 

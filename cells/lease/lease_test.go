@@ -22,6 +22,7 @@ import (
 	"lattice/app"
 	"lattice/app/wire"
 	"lattice/test/tier"
+	"lattice/test/virtualtime"
 )
 
 // A world is cells whose requests reach each other's handlers, in a bubble with a simulated clock. The cell "a" is the
@@ -44,7 +45,7 @@ type world struct {
 
 func inWorld(t *testing.T, test func(w *world)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		w := &world{t: t, dir: t.TempDir(), began: time.Now(), cells: map[string]*Leases{}, stops: map[string]func(){}}
 		defer func() {
 			for _, id := range []string{"a", "b", "c", "d"} {

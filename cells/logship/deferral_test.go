@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lattice/internal/diskspace/disktest"
+	"lattice/test/virtualtime"
 )
 
 // A blindWatcher reports no changes.
@@ -20,7 +21,7 @@ func (blindWatcher) Close() error                            { return nil }
 func (blindWatcher) Run(ctx context.Context, _ func(string)) { <-ctx.Done() }
 
 func TestCatchUpWaitsForTheLinesOfAnEarlierProcess(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		root := t.TempDir()
 		write(t, root, "earlier", 3, 0, false)
 		m := memory{}

@@ -2,8 +2,9 @@ package backoff
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"lattice/test/virtualtime"
 )
 
 func TestDelay(t *testing.T) {
@@ -15,7 +16,7 @@ func TestDelay(t *testing.T) {
 }
 
 func TestAligned(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		const ms = time.Millisecond
 		time.Sleep(300 * ms) // the virtual clock starts at a whole second
 

@@ -26,6 +26,7 @@ import (
 	"lattice/internal/table"
 	"lattice/operations"
 	"lattice/test/needs"
+	"lattice/test/virtualtime"
 )
 
 // newRunner returns a Runner for files that fail before they need a cluster. test/clustertest has the others.
@@ -154,7 +155,7 @@ func TestTooManyBytes(t *testing.T) {
 }
 
 func TestUsersTakeTurns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		var all turns
 		var end []func()
 		for _, user := range strings.Split("aaaabbcdefg", "") {
@@ -230,7 +231,7 @@ func (s *fillableStore) Write(b table.Batch) error {
 }
 
 func TestEndOfAReleaseIsSavedOnceThereIsRoom(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		store := &fillableStore{}
 		r := newRunnerOn(t, store)
 		ctx := app.WithPrincipal(t.Context(), app.Principal{Name: "ann", Role: app.RoleAdmin})
