@@ -12,7 +12,7 @@ import (
 func mounting(t *testing.T, name, volumes string) *app.App {
 	t.Helper()
 	a := &app.App{Name: name}
-	for _, text := range strings.Fields(volumes) {
+	for text := range strings.FieldsSeq(volumes) {
 		v, err := app.ParseVolume(text)
 		if err != nil {
 			t.Fatal(err)

@@ -66,8 +66,8 @@ func (p Project) WithDomains(add, remove []string) Project {
 
 // ValidateDomain returns an ErrInvalid unless a project can be given the domain. IP addresses are no domains.
 func ValidateDomain(domain string) error {
-	i := strings.LastIndexByte(domain, '.')
-	if !IsHostname(domain) || i < 0 || strings.Trim(domain[i+1:], "0123456789") == "" {
+	_, topLevel, _ := strings.CutLast(domain, ".")
+	if !IsHostname(domain) || strings.Trim(topLevel, "0123456789") == "" {
 		return Invalid("invalid domain %s: use a name such as example.com, in lower case; it includes all names below it", quote(domain))
 	}
 	return nil

@@ -61,8 +61,8 @@ func ParseEgressRule(text string) (EgressRule, error) {
 	if r.To == "dns" {
 		r.To = "any:53"
 	}
-	if i := strings.LastIndexByte(r.To, '/'); i >= 0 && slices.Contains([]string{"tcp", "udp", "icmp"}, r.To[i+1:]) {
-		r.To, r.Protocol = r.To[:i], r.To[i+1:]
+	if to, protocol, _ := strings.CutLast(r.To, "/"); slices.Contains([]string{"tcp", "udp", "icmp"}, protocol) {
+		r.To, r.Protocol = to, protocol
 	}
 
 	to, ports, named := strings.Cut(r.To, ":")

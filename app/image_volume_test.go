@@ -18,7 +18,7 @@ func TestNamedVolumes(t *testing.T) {
 		a := app.App{Name: "db", Spec: app.Spec{
 			Image: "x", ImageVolumes: strings.Fields(c.image), ContainerOptions: app.ContainerOptions{Tmpfs: strings.Fields(c.tmpfs)},
 		}}
-		for _, text := range strings.Fields(c.volumes) {
+		for text := range strings.FieldsSeq(c.volumes) {
 			v, err := app.ParseVolume(text)
 			if err != nil {
 				t.Fatal(err)

@@ -24,7 +24,7 @@ var namedProxies = map[string][]netip.Prefix{
 var sharedAddresses = netip.MustParsePrefix("100.64.0.0/10")
 
 func mustParsePrefixes(text string) (all []netip.Prefix) {
-	for _, field := range strings.Fields(text) {
+	for field := range strings.FieldsSeq(text) {
 		all = append(all, netip.MustParsePrefix(field))
 	}
 	return all

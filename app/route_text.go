@@ -31,15 +31,15 @@ func ParseRoute(s string) (Route, error) {
 
 // cutPort removes the port from the end of s. A route can only have one.
 func cutPort(s string, before int) (rest string, port int, err error) {
-	i := strings.LastIndexByte(s, ':')
-	if i < 0 {
+	start, number, hasPort := strings.CutLast(s, ":")
+	if !hasPort {
 		return s, before, nil
 	}
 	if before != 0 {
 		return "", 0, fmt.Errorf("there is more than one port")
 	}
-	port, err = ParsePort(s[i+1:])
-	return s[:i], port, err
+	port, err = ParsePort(number)
+	return start, port, err
 }
 
 // ParsePort parses a port from 1 to 65535.

@@ -13,7 +13,7 @@ import (
 func routed(t *testing.T, routes string) app.App {
 	t.Helper()
 	a := app.App{Name: "web.shop", Spec: app.Spec{Ports: []int{80, 9090}}}
-	for _, text := range strings.Fields(routes) {
+	for text := range strings.FieldsSeq(routes) {
 		text, option, hasOption := strings.Cut(text, ",")
 		r, err := app.ParseRoute(text)
 		if hasOption {

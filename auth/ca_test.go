@@ -11,13 +11,13 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/app"
 	"lattice/auth"
 	"lattice/internal/table"
 	"lattice/store/storetest"
-	"lattice/test/virtualtime"
 )
 
 func TestCAIsCreatedOnce(t *testing.T) {
@@ -110,7 +110,7 @@ func TestClientPinsCA(t *testing.T) {
 
 func TestServerCertificateRenewsItself(t *testing.T) {
 	ca := openCA(t, storetest.Open(t))
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		cfg := ca.TLSConfig(func() ([]string, []net.IP) { return nil, nil })
 		serial := func() string {
 			cert, err := cfg.GetCertificate(nil)

@@ -21,7 +21,6 @@ import (
 	"lattice/auth"
 	"lattice/internal/table"
 	"lattice/store/storetest"
-	"lattice/test/virtualtime"
 )
 
 const life = 30 * 24 * time.Hour
@@ -87,7 +86,7 @@ func refused(t *testing.T, err error, words string) {
 }
 
 func TestEndedTokensAreRefusedWithReason(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		_, short := c.token(time.Minute, 0)
 		id, revoked := c.token(time.Hour, 0)
@@ -120,7 +119,7 @@ func TestEndedTokensAreRefusedWithReason(t *testing.T) {
 }
 
 func TestTokensAreListedWithoutSecretAndPruned(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		_, token := c.token(time.Hour, 5)
 		c.mustJoin(token, "a")
@@ -235,7 +234,7 @@ func TestBadCertificateRequestsAreRefused(t *testing.T) {
 }
 
 func TestRenewalKeepsACellIn(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		_, token := c.token(time.Hour, 0)
 		first := c.mustJoin(token, "c1")
@@ -263,14 +262,12 @@ func TestRenewalKeepsACellIn(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		time.Sleep(20 * 24 * time.Hour)
-		synctest.Wait()
+		synctest.Sleep(20 * 24 * time.Hour)
 		if _, _, err := c.Cell(second.Leaf); err != nil || in.Err() != nil {
 			t.Errorf("after the first certificate ran out: %v, stream %v", err, context.Cause(in))
 		}
 
-		time.Sleep(10*24*time.Hour + time.Minute)
-		synctest.Wait()
+		synctest.Sleep(10*24*time.Hour + time.Minute)
 		refused(t, context.Cause(in), "expired on")
 		_, _, err = c.Cell(second.Leaf)
 		refused(t, err, "expired on")

@@ -13,12 +13,11 @@ import (
 	"lattice/app"
 	"lattice/auth"
 	"lattice/store/storetest"
-	"lattice/test/virtualtime"
 )
 
 // A rotation waits for each cell at each step, but not forever, and it reports the cells that were too slow.
 func TestKeyRotatorWaitsForCells(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		secrets := openSecrets(t, storetest.Open(t))
 		old := secrets.Keyring().PrimaryFirst()[0]
 		var applied atomic.Value

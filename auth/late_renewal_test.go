@@ -6,13 +6,13 @@ import (
 	"errors"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/api"
 	"lattice/app"
 	"lattice/auth"
 	"lattice/store/storetest"
-	"lattice/test/virtualtime"
 )
 
 const day = 24 * time.Hour
@@ -48,7 +48,7 @@ func (c cluster) renewLate(cell string, last *tls.Certificate, change func(*api.
 }
 
 func TestExpiredCertificateIsRenewedForAYear(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		first := c.certificate(c.JoinLocal)
 		time.Sleep(life + 364*day)
@@ -75,7 +75,7 @@ func TestExpiredCertificateIsRenewedForAYear(t *testing.T) {
 }
 
 func TestLateRenewalNeedsTheCellsLatestKey(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c, other := newCluster(t), newCluster(t)
 		old := c.certificate(c.JoinLocal)
 		foreign := other.certificate(other.JoinLocal)
@@ -145,7 +145,7 @@ func TestClusterSurvivesAWrongClock(t *testing.T) {
 	var behind *auth.CA
 	db := storetest.Open(t)
 
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		check(t, ahead.ca, server)
 		behind = openCA(t, db)
 		if _, err := ahead.renewLate("c1", cell, nil); err != nil {

@@ -8,17 +8,17 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/api"
 	"lattice/app"
 	"lattice/internal/table"
 	"lattice/store/storetest"
-	"lattice/test/virtualtime"
 )
 
 func TestUnusedSSHCodesAreLimitedForEachUser(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var codes sshCodes
 		create := func(user string, want bool) {
 			t.Helper()

@@ -2,6 +2,7 @@ package cloudfoundry
 
 import (
 	"io"
+	"maps"
 	"net/http"
 	"sync"
 	"time"
@@ -43,9 +44,7 @@ func (l loopback) RoundTrip(r *http.Request) (*http.Response, error) {
 		in.Body = http.NoBody
 	}
 
-	for name, values := range l.header {
-		in.Header[name] = values
-	}
+	maps.Copy(in.Header, l.header)
 
 	body, to := io.Pipe()
 	w := &loopbackWriter{header: http.Header{}, to: to, started: make(chan struct{})}

@@ -2,15 +2,15 @@ package cluster
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/app"
-	"lattice/test/virtualtime"
 )
 
 // A probe that began before a node came back tells nothing of it when it fails.
 func TestLateProbeFailureIsIgnored(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newMemberTable("a", nil)
 		is := func(want app.CellState) {
 			t.Helper()

@@ -3,11 +3,11 @@ package events_test
 import (
 	"reflect"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/app"
 	"lattice/events"
-	"lattice/test/virtualtime"
 )
 
 func copyEvents(t *testing.T, from, to *events.Journal) {
@@ -22,7 +22,7 @@ func copyEvents(t *testing.T, from, to *events.Journal) {
 }
 
 func TestEventsSurviveFailovers(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		first, _ := open(t, t.TempDir(), events.Limits{})
 		second, stop := open(t, dir, events.Limits{})

@@ -8,13 +8,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/app"
 	"lattice/app/sessions"
 	"lattice/exec"
 	"lattice/test/exectest"
-	"lattice/test/virtualtime"
 )
 
 // fakeCells is the Config of a broker: its cells and its events.
@@ -104,7 +104,7 @@ func connectCellWhile(t *testing.T, in context.Context, b *exec.Broker) sessions
 }
 
 func TestSessionEvents(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b, w, stop := newBroker(t)
 		defer stop()
 
@@ -136,7 +136,7 @@ func TestSessionEvents(t *testing.T) {
 }
 
 func TestTaskSessionEvents(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b, w, stop := newBroker(t)
 		defer stop()
 
@@ -174,7 +174,7 @@ func TestSessionEnds(t *testing.T) {
 		"it lasts longer than long": {func(*fakeCells, func(), func(), sessions.Conn) {}, "24h0m0s"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				b, w, stop := newBroker(t)
 				defer stop()
 
@@ -205,7 +205,7 @@ func TestSessionEnds(t *testing.T) {
 }
 
 func TestSessionEndsWhenItsCellIsRevoked(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b, _, stop := newBroker(t)
 		defer stop()
 
@@ -225,7 +225,7 @@ func TestSessionEndsWhenItsCellIsRevoked(t *testing.T) {
 }
 
 func TestCellDoesNotConnect(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b, w, stop := newBroker(t)
 		defer stop()
 
@@ -296,7 +296,7 @@ func TestOnlyTheCellCanConnectAndOnlyOnce(t *testing.T) {
 }
 
 func TestConnectionEventsAreRateLimited(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b, w, stop := newBroker(t)
 		defer stop()
 

@@ -6,12 +6,12 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/app"
 	"lattice/logs"
 	"lattice/logs/logstest"
-	"lattice/test/virtualtime"
 )
 
 func copyLogs(t *testing.T, from, to *logs.Store) {
@@ -88,7 +88,7 @@ func TestUnfinishedLineSurvivesAFailover(t *testing.T) {
 }
 
 func TestCopyFollowsLinesAndRemovals(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		leader, standby := logstest.Open(t), logstest.Open(t)
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()

@@ -16,7 +16,6 @@ import (
 	"lattice/internal/diskspace/disktest"
 	"lattice/logs"
 	"lattice/logs/logstest"
-	"lattice/test/virtualtime"
 )
 
 // line is the line with the given Seq of the instance web/0.
@@ -345,7 +344,7 @@ func TestLinesAreCompressed(t *testing.T) {
 }
 
 func TestOldLinesAreDeleted(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		keep := logs.Retention{Age: 10 * time.Hour}
 		s := logstest.OpenDir(t, dir, keep)
@@ -375,7 +374,7 @@ func TestOldLinesAreDeleted(t *testing.T) {
 
 // A log drain gets the lines of a task that is deleted as soon as it has ended.
 func TestForgottenLinesWaitForFollowers(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		s := logstest.OpenDir(t, dir, logs.Retention{})
 		go s.Run(t.Context())

@@ -8,11 +8,11 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/app"
 	"lattice/internal/table"
-	"lattice/test/virtualtime"
 )
 
 var testRecovery = Recovery[string]{Kinds: []app.OperationKind{app.OperationUpgrade, app.OperationRemoval}}
@@ -218,7 +218,7 @@ func TestCheckpointsOnlyApplyToTheirKinds(t *testing.T) {
 
 // A removal that has ended while the disk was full is still open in the store. It must not hit what is deployed afterwards.
 func TestEndIsStoredBeforeTheNextDeploy(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		store := &fullStore{}
 		b := newBench(t, store)
 		removal := b.halfway(app.OperationRemoval)

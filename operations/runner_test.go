@@ -8,11 +8,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/app"
 	"lattice/internal/table"
-	"lattice/test/virtualtime"
 )
 
 func TestEveryPairOfKinds(t *testing.T) {
@@ -277,7 +277,7 @@ func (s *fullStore) Write(b table.Batch) error {
 }
 
 func TestFullDiskStopsNoOperation(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		store := &fullStore{}
 		b := newBench(t, store)
 		recorded := b.start(ann, app.OperationBackup, "shop")

@@ -6,11 +6,9 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"lattice/app"
 	"lattice/internal/table"
-	"lattice/test/virtualtime"
 )
 
 var (
@@ -45,7 +43,7 @@ func newBench(t *testing.T, store table.Store) *bench {
 }
 
 func inVirtualTime(t *testing.T, test func(*bench)) {
-	virtualtime.Test(t, func(t *testing.T) { test(newBench(t, &table.Memory{})) })
+	synctest.Test(t, func(t *testing.T) { test(newBench(t, &table.Memory{})) })
 }
 
 // A job is an operation that works until it is finished or cancelled.
@@ -88,8 +86,7 @@ func (b *bench) start(who app.Principal, kind app.OperationKind, projects ...str
 }
 
 func settle() {
-	time.Sleep(2 * quietWait)
-	synctest.Wait()
+	synctest.Sleep(2 * quietWait)
 }
 
 func (b *bench) expect(j *job, want app.OperationState) app.Operation {

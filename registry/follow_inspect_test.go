@@ -19,7 +19,7 @@ func TestManifestsFor(t *testing.T) {
 	} {
 		var index []ocispec.Descriptor
 		var want []string
-		for _, name := range strings.Fields(tt.index) {
+		for name := range strings.FieldsSeq(tt.index) {
 			arch, variant, _ := strings.Cut(name, "/")
 			d := digest.FromString(name)
 			index = append(index, ocispec.Descriptor{Digest: d, Platform: &ocispec.Platform{Architecture: arch, Variant: variant}})

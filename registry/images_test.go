@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
@@ -280,9 +281,7 @@ func onlyBlobs(f func(w http.ResponseWriter, r *http.Request, next http.Handler)
 func cutAfter(w http.ResponseWriter, r *http.Request, next http.Handler, n int) {
 	rec := httptest.NewRecorder()
 	next.ServeHTTP(rec, r)
-	for k, v := range rec.Header() {
-		w.Header()[k] = v
-	}
+	maps.Copy(w.Header(), rec.Header())
 
 	body := rec.Body.Bytes()
 	w.Header().Set("Content-Length", fmt.Sprint(len(body)))

@@ -197,8 +197,7 @@ func (s *Storage) isDamaged(ctx context.Context, d digest.Digest) bool {
 func (s *Storage) tagsByDigest(ctx context.Context, repo distribution.Repository) (map[digest.Digest][]string, error) {
 	of := map[digest.Digest][]string{}
 	names, err := repo.Tags(ctx).All(ctx)
-	var unknown distribution.ErrRepositoryUnknown
-	if errors.As(err, &unknown) {
+	if _, ok := errors.AsType[distribution.ErrRepositoryUnknown](err); ok {
 		return of, nil
 	}
 

@@ -352,7 +352,7 @@ func TestBuildsBelongToTheirProjects(t *testing.T) {
 	} {
 		commit, err := user.ForDeploy(app.Release{Project: project, Trigger: app.TriggerGit})
 		var got []string
-		for _, repo := range strings.Fields("bank-tools bank-web base shop-web shop/box shop/web") {
+		for repo := range strings.FieldsSeq("bank-tools bank-web base shop-web shop/box shop/web") {
 			if b.tag(app.WithPrincipal(t.Context(), commit), t, project, "cluster/"+repo) != "" {
 				got = append(got, repo)
 			}

@@ -16,7 +16,6 @@ import (
 	"testing"
 	"time"
 
-	"lattice/test/race"
 	"lattice/test/tier"
 )
 
@@ -356,7 +355,7 @@ func TestCommonRequestAllocatesNothing(t *testing.T) {
 			t.Fatalf("got %q, %v", in[:n], err)
 		}
 	})
-	if n > 0 && !race.Enabled { // the race detector empties sync.Pools at random
+	if n > 0 && !raced {
 		t.Errorf("%v allocations a request", n)
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"lattice/app"
-	"lattice/test/virtualtime"
 )
 
 // routesOfApps returns a router with the apps, and the route of each.
@@ -33,7 +32,7 @@ func TestPasswordChecksOfOneProjectDelayNoOther(t *testing.T) {
 
 	hashWithCost := func(cost string) string { return "$2y$" + cost + "$" + strings.Repeat("a", 53) }
 	users := []string{"old:" + hashWithCost("14"), "anna:" + string(hash), "endless:" + hashWithCost("31")}
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r, routes := routesOfApps(&app.RouteOptions{BasicAuth: users}, "a.shop", "b.shop", "a.bank")
 		login := func(route *Route, name string) (valid, checked bool) {
 			return route.Policy.basicAuth.authenticate(name, "secret", route.budget, r.hashing)

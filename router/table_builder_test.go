@@ -9,7 +9,6 @@ import (
 
 	"lattice/app"
 	"lattice/router"
-	"lattice/test/race"
 	"lattice/test/tier"
 )
 
@@ -160,7 +159,7 @@ func TestOneChangeInALargeTableIsFast(t *testing.T) {
 
 	slices.Sort(took)
 	t.Logf("one change among %d: median %v, worst %v", n, took[50], took[100])
-	if took[0] > time.Millisecond && !race.Enabled { // a busy machine delays some changes, but rebuilding the table would delay all
+	if took[0] > time.Millisecond && !raced { // a busy machine delays some changes, but rebuilding the table would delay all
 		t.Errorf("the fastest change among %d took %v, want at most 1 ms", n, took[0])
 	}
 	if got := formatTable(b.Table()); got != formatTable(router.BuildTable(ss, "lab", nil)) {

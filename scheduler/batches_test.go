@@ -4,11 +4,11 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/app"
 	"lattice/scheduler/placement"
-	"lattice/test/virtualtime"
 )
 
 func TestSplitPlanStopsBeforeItStarts(t *testing.T) {
@@ -57,7 +57,7 @@ func TestBatchesShrinkUntilTheStoreTakesThem(t *testing.T) {
 }
 
 func TestPlanWaitsForTheEndOfABurst(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := new(Scheduler)
 		began := time.Now()
 		s.lockForPlan(1000)

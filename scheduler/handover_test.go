@@ -4,12 +4,12 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/app"
 	"lattice/scheduler"
 	"lattice/store/storetest"
-	"lattice/test/virtualtime"
 )
 
 func must(t *testing.T, err error) {
@@ -30,7 +30,7 @@ func assignedCount(t *testing.T, s *scheduler.Scheduler, cell string) int {
 
 // An instance on NFS only starts on another cell when the old cell says that its container has ended, also under a new leader.
 func TestHandoverBetweenCellsOutlastsTheLeader(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		st := storetest.Open(t)
 		members := newFakeMembers(aliveCell("a", 512), aliveCell("b", 512))
 		first := start(t, st, members, time.Minute)
@@ -61,7 +61,7 @@ func TestHandoverBetweenCellsOutlastsTheLeader(t *testing.T) {
 
 func TestHandoverWaitsWhileTheOldMachineRuns(t *testing.T) {
 	for machineRuns, want := range map[bool]int{true: 0, false: 1} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			members := newFakeMembers(aliveCell("a", 512), aliveCell("b", 512))
 			s := startWith(t, scheduler.Config{
 				Store: storetest.Open(t), Members: members.Get, MachineRuns: func(string) bool { return machineRuns },

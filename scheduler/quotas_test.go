@@ -15,7 +15,6 @@ import (
 	"lattice/app/wire"
 	"lattice/scheduler"
 	"lattice/store/storetest"
-	"lattice/test/virtualtime"
 )
 
 // A quotaTest is a scheduler whose project default has a quota.
@@ -30,7 +29,7 @@ type quotaTest struct {
 
 // withQuota runs a test in a bubble, with one cell.
 func withQuota(t *testing.T, q app.Quota, test func(quotaTest)) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		cells := newFakeMembers(aliveCell("a", 1<<20))
 		s := quotaTest{start(t, storetest.Open(t), cells, time.Minute), t, cells, nil, func(wire.Assignment) bool { return false }}
 		s.setQuota(q)

@@ -17,7 +17,6 @@ import (
 	"lattice/internal/changes"
 	"lattice/scheduler"
 	"lattice/store/storetest"
-	"lattice/test/virtualtime"
 )
 
 // fakeCells reports all assigned instances as running, except for those with a crashing
@@ -333,7 +332,7 @@ func TestAdoptAndDiscardStrays(t *testing.T) {
 
 // A cell's first report can be from before it has heard of the restored brain.
 func TestAdoptWaitsUntilTheCellKnowsItsStrays(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := start(t, storetest.Open(t), newFakeMembers(aliveCell("a", 2048)), time.Minute)
 		synctest.Wait()
 		adopted := make(chan error)

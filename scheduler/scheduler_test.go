@@ -4,13 +4,13 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/app"
 	"lattice/app/wire"
 	"lattice/store"
 	"lattice/store/storetest"
-	"lattice/test/virtualtime"
 )
 
 // An app that has run keeps its name when it fails later, however long it fails.
@@ -148,7 +148,7 @@ func TestRestartMovesNothing(t *testing.T) {
 }
 
 func TestMissingCellReplacedAfterGrace(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		st := storetest.Open(t)
 		if err := st.Commit(app.StoreChange{PutApps: []app.App{webApp(1)}, PutRevisions: []app.Revision{{App: webApp(1)}},
 			PutPlacements: []app.Placement{{ID: "p", App: "web", Cell: "lost", Revision: 1}}}); err != nil {

@@ -2,14 +2,14 @@ package scheduler
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/app"
-	"lattice/test/virtualtime"
 )
 
 func TestSnapshotNamesAreUniqueAndInOrder(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var s Scheduler
 		last := ""
 		for _, pause := range []time.Duration{0, 0, 300 * time.Microsecond, time.Millisecond, 0, time.Second} {

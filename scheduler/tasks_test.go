@@ -8,13 +8,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/app"
 	"lattice/app/wire"
 	"lattice/scheduler"
 	"lattice/store/storetest"
-	"lattice/test/virtualtime"
 )
 
 // job returns a valid task.
@@ -141,7 +141,7 @@ func TestTaskLifecycle(t *testing.T) {
 }
 
 func TestTaskRetries(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := start(t, storetest.Open(t), newFakeMembers(aliveCell("a", 512)), time.Minute)
 		submit(t, s, job("once"))
 		submit(t, s, job("twice", func(x *app.Task) { x.Retries = 1 }))
@@ -344,7 +344,7 @@ func TestAdoptStrayTask(t *testing.T) {
 }
 
 func TestTasksExpire(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := start(t, storetest.Open(t), newFakeMembers(aliveCell("a", 512)), time.Minute)
 		submit(t, s, job("brief", func(x *app.Task) { x.TTL = app.Duration(time.Second) }))
 		submit(t, s, job("called", func(x *app.Task) { x.TTL, x.CallbackURL = app.Duration(time.Second), "http://x" }))
@@ -376,7 +376,7 @@ func TestTasksExpire(t *testing.T) {
 }
 
 func TestScheduleConcurrency(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		ctx := asAdmin(t)
 		s := start(t, storetest.Open(t), newFakeMembers(aliveCell("a", 1<<20)), time.Minute)
 		for _, c := range []app.ConcurrencyPolicy{app.AllowConcurrent, app.ForbidConcurrent, app.ReplaceConcurrent} {

@@ -13,10 +13,9 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"github.com/yuin/goldmark"
-	"github.com/yuin/goldmark/ast"
-	"github.com/yuin/goldmark/extension"
-	"github.com/yuin/goldmark/text"
+	"github.com/yuin/goldmark/v2/ast"
+	"github.com/yuin/goldmark/v2/extension"
+	"github.com/yuin/goldmark/v2/parser"
 )
 
 func TestReadmeIsShort(t *testing.T) {
@@ -169,13 +168,13 @@ func parseDocument(name string, content []byte) document {
 		return doc
 	}
 
-	root := goldmark.New(goldmark.WithExtensions(extension.Table)).Parser().Parse(text.NewReader(content))
+	root := parser.New(parser.WithExtensions(extension.NewTableParser())).Parse(content)
 	for _, node := range descendants(root) {
 		switch node := node.(type) {
 		case *ast.Link:
-			doc.links = append(doc.links, string(node.Destination))
+			doc.links = append(doc.links, node.Destination.Value(content))
 		case *ast.Image:
-			doc.links = append(doc.links, string(node.Destination))
+			doc.links = append(doc.links, node.Destination.Value(content))
 		case *ast.Heading:
 			doc.addAnchor(node, content)
 		}
@@ -196,8 +195,11 @@ func descendants(parent ast.Node) []ast.Node {
 func (d *document) addAnchor(heading *ast.Heading, content []byte) {
 	var title strings.Builder
 	for _, node := range descendants(heading) {
-		if words, ok := node.(*ast.Text); ok {
-			title.Write(words.Value(content))
+		switch node := node.(type) {
+		case *ast.Text:
+			title.WriteString(node.Value.Value(content))
+		case *ast.CodeSpan:
+			title.WriteString(node.Value.Value(content))
 		}
 	}
 

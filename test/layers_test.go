@@ -318,19 +318,6 @@ func TestLinesFitOnAScreen(t *testing.T) {
 	}
 }
 
-func TestVirtualTimeWorksWithTheRaceDetector(t *testing.T) {
-	call := regexp.MustCompile(`\bsynctest\.Test\(`)
-	for _, f := range sources(t) {
-		text, err := os.ReadFile(f.name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if f.pkg != "test/virtualtime" && call.Match(text) {
-			t.Errorf("%s calls synctest.Test, in which the race detector can crash: call virtualtime.Test", f.name)
-		}
-	}
-}
-
 func TestOnlyPackageAPISpellsPaths(t *testing.T) {
 	spelled := regexp.MustCompile(`"(https://[^/"]*)?/api/v1(/\w*)?`)
 	for _, f := range sources(t) {

@@ -15,7 +15,7 @@ LONG_TEST_PACKAGES := $(VAGRANT_PACKAGES) debootstrap systemd-container nginx-li
 # accessibility checker, Prettier and TypeScript from npm, a Debian with systemd, receivers for logs, an S3 server, database drivers,
 # and an older lattice to upgrade from. None of them is distributed with lattice.
 CACHE     := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/lattice-test
-LIFECYCLE := $(CACHE)/lifecycle-0.20.3
+LIFECYCLE := $(CACHE)/lifecycle-0.21.18
 AXE       := $(CACHE)/axe-4.14.1
 PRETTIER  := $(CACHE)/prettier-3.10.3
 TYPES     := $(CACHE)/typescript-$(firstword $(shell cksum web/types/package-lock.json))
@@ -27,14 +27,14 @@ GITEA     := $(CACHE)/gitea-1.25.5
 DATABASES := $(CACHE)/postgresql-18-valkey-9
 DRIVERS   := $(CACHE)/drivers-1
 PROMTOOL  := $(CACHE)/promtool
-NFPM      := $(CACHE)/nfpm-2.45.2
+NFPM      := $(CACHE)/nfpm-2.49.1
 OLDER     := $(CACHE)/base/c70caecc/bin/lattice
 
 $(LIFECYCLE):
 	@echo "building the buildpacks lifecycle"
 	@rm -rf $@.new && mkdir -p $@.new
-	@$(GO) build -C $$(GOFLAGS=-mod=mod $(GO) mod download -json github.com/buildpacks/lifecycle@v0.20.3 | sed -n 's/.*"Dir": "\(.*\)".*/\1/p') \
-	  -ldflags "-s -w -X github.com/buildpacks/lifecycle/cmd.Version=0.20.3" -o $@.new/ ./cmd/lifecycle ./cmd/launcher
+	@$(GO) build -C $$(GOFLAGS=-mod=mod $(GO) mod download -json github.com/buildpacks/lifecycle@v0.21.18 | sed -n 's/.*"Dir": "\(.*\)".*/\1/p') \
+	  -ldflags "-s -w -X github.com/buildpacks/lifecycle/cmd.Version=0.21.18" -o $@.new/ ./cmd/lifecycle ./cmd/launcher
 	@mv $@.new $@
 
 $(AXE): PACKAGE = axe-core@4.14.1

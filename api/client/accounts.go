@@ -11,17 +11,17 @@ import (
 
 // Invite creates an invitation. The error is ErrConflict if the user exists, unless r allows that.
 func (c *Client) Invite(ctx context.Context, r api.InvitationRequest) (api.Invitation, error) {
-	return call(ctx, c, api.Invite, r)
+	return c.call(ctx, api.Invite, r)
 }
 
 // AcceptInvitation uses up an invitation, and returns the user with their token. The client needs no token.
 func (c *Client) AcceptInvitation(ctx context.Context, r api.Acceptance) (api.NewUser, error) {
-	return call(ctx, c, api.AcceptInvitation, r)
+	return c.call(ctx, api.AcceptInvitation, r)
 }
 
 // LogInWithPassword returns a token for a user. The client needs no token. The error is ErrConflict if the brain is too old for that.
 func (c *Client) LogInWithPassword(ctx context.Context, r api.PasswordLogin) (api.LoginToken, error) {
-	given, err := call(ctx, c, api.LogInWithPassword, r)
+	given, err := c.call(ctx, api.LogInWithPassword, r)
 
 	// Version 0.3.0 answers an unknown path with the status and code of a wrong password, so only its message tells them apart.
 	if errors.Is(err, app.ErrUnauthorized) && strings.HasPrefix(err.Error(), "missing token") {
@@ -31,24 +31,24 @@ func (c *Client) LogInWithPassword(ctx context.Context, r api.PasswordLogin) (ap
 }
 
 // LogOut revokes the client's token if that is from LogInWithPassword. Other tokens stay valid.
-func (c *Client) LogOut(ctx context.Context) error { return send(ctx, c, api.LogOut, nil) }
+func (c *Client) LogOut(ctx context.Context) error { return c.send(ctx, api.LogOut, nil) }
 
 // ChangeAccount changes the password or the token of the client's own user.
 func (c *Client) ChangeAccount(ctx context.Context, r api.AccountChange) (api.NewUser, error) {
-	return call(ctx, c, api.ChangeAccount, r)
+	return c.call(ctx, api.ChangeAccount, r)
 }
 
 // NamedTokens returns the user's named tokens, or everybody's for an admin.
 func (c *Client) NamedTokens(ctx context.Context) ([]app.NamedToken, error) {
-	return call(ctx, c, api.ListNamedTokens, nil)
+	return c.call(ctx, api.ListNamedTokens, nil)
 }
 
 // AddNamedToken creates a token for the client's own user, or returns ErrExists if the name is taken.
 func (c *Client) AddNamedToken(ctx context.Context, r api.NamedTokenRequest) (api.NewNamedToken, error) {
-	return call(ctx, c, api.AddNamedToken, r)
+	return c.call(ctx, api.AddNamedToken, r)
 }
 
 // RemoveNamedToken removes the token with an ID.
 func (c *Client) RemoveNamedToken(ctx context.Context, id string) error {
-	return send(ctx, c, api.RemoveNamedToken.At(id), nil)
+	return c.send(ctx, api.RemoveNamedToken.At(id), nil)
 }

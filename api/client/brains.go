@@ -10,7 +10,7 @@ import (
 
 // Brains returns the cluster's brains, sorted by name.
 func (c *Client) Brains(ctx context.Context) ([]app.Brain, error) {
-	return call(ctx, c, api.ListBrains, nil)
+	return c.call(ctx, api.ListBrains, nil)
 }
 
 // CheckLeader returns an error only if a brain says that there is no leader. Commands make this check before opening a
@@ -24,10 +24,10 @@ func (c *Client) CheckLeader(ctx context.Context) error {
 
 // JoinBrain admits a brain to the cluster. The client's token must be a join token for a brain.
 func (c *Client) JoinBrain(ctx context.Context, r api.BrainJoinRequest) (api.BrainJoinResponse, error) {
-	return call(ctx, c, api.JoinBrain, r)
+	return c.call(ctx, api.JoinBrain, r)
 }
 
 // RemoveBrain begins to remove a brain. The removal is complete when Brains no longer lists the brain.
 func (c *Client) RemoveBrain(ctx context.Context, name string) error {
-	return send(ctx, c, api.RemoveBrain.At(name), nil)
+	return c.send(ctx, api.RemoveBrain.At(name), nil)
 }

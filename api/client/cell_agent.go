@@ -38,11 +38,11 @@ func (c *Client) SendReport(ctx context.Context, r wire.CellReport) error {
 	r.Checksum = short.Checksum
 	if c.reported.Swap(r.Checksum) == r.Checksum && len(short.Usage) > 0 {
 		// A brain that has restarted needs the whole report.
-		if err := send(ctx, c, api.SendUsageReport.At(r.Cell), short); err == nil || errors.Is(err, app.ErrUnavailable) {
+		if err := c.send(ctx, api.SendUsageReport.At(r.Cell), short); err == nil || errors.Is(err, app.ErrUnavailable) {
 			return err
 		}
 	}
-	return send(ctx, c, api.SendReport.At(r.Cell), r)
+	return c.send(ctx, api.SendReport.At(r.Cell), r)
 }
 
 // usageReport returns r with Checksum and Usage instead of Instances.
@@ -91,37 +91,37 @@ func (c *Client) SendLogs(ctx context.Context, cell string, lines []app.LogLine)
 // LogCursors returns the Seq of the last line the brain has of each
 // instance. Instances without lines are missing.
 func (c *Client) LogCursors(ctx context.Context, cell string, guids []string) (map[string]uint64, error) {
-	return call(ctx, c, api.GetLogCursors.At(cell), guids)
+	return c.call(ctx, api.GetLogCursors.At(cell), guids)
 }
 
 // WatchRoutes calls fn with the complete route table of a cell's router and
 // then with every change, until ctx is done, the connection breaks or fn
 // fails.
 func (c *Client) WatchRoutes(ctx context.Context, cell string, fn func(wire.RouteUpdate) error) error {
-	return stream(ctx, c, api.WatchRoutes.At(cell), nil, fn)
+	return c.stream(ctx, api.WatchRoutes.At(cell), nil, fn)
 }
 
 // SendRouterReport reports the state of the router on the cell r.Cell.
 func (c *Client) SendRouterReport(ctx context.Context, r wire.RouterReport) error {
-	return send(ctx, c, api.SendRouterReport.At(r.Cell), r)
+	return c.send(ctx, api.SendRouterReport.At(r.Cell), r)
 }
 
 // ShareACME carries out a request of a cell's router for the shared ACME certificates.
 func (c *Client) ShareACME(ctx context.Context, cell string, r wire.ACMERequest) (wire.ACMEResponse, error) {
-	return call(ctx, c, api.ShareACME.At(cell), r)
+	return c.call(ctx, api.ShareACME.At(cell), r)
 }
 
 // AppsCertificate requests a certificate (PEM) for the names in the signing
 // request.
 func (c *Client) AppsCertificate(ctx context.Context, cell string, csr []byte) ([]byte, error) {
-	out, err := call(ctx, c, api.IssueAppsCertificate.At(cell), api.CertificateRenewal{CSR: string(csr)})
+	out, err := c.call(ctx, api.IssueAppsCertificate.At(cell), api.CertificateRenewal{CSR: string(csr)})
 	return []byte(out.Certificate), err
 }
 
 // WatchPendingSessions calls fn with all sessions that wait for the cell, at
 // once and after every change.
 func (c *Client) WatchPendingSessions(ctx context.Context, cell string, fn func([]sessions.Pending) error) error {
-	return stream(ctx, c, api.WatchPendingSessions.At(cell), nil, fn)
+	return c.stream(ctx, api.WatchPendingSessions.At(cell), nil, fn)
 }
 
 // ConnectSession connects the cell to a pending session.

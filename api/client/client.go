@@ -184,18 +184,18 @@ func baseURL(text string) (string, error) {
 }
 
 // call sends a request to an endpoint, and returns its response.
-func call[In, Out any](ctx context.Context, c *Client, e api.Endpoint[In, Out], in In) (out Out, err error) {
+func (c *Client) call[In, Out any](ctx context.Context, e api.Endpoint[In, Out], in In) (out Out, err error) {
 	err = c.exchangeInTime(ctx, e.Target, in, &out)
 	return out, err
 }
 
 // send is call for a response that is empty or doesn't matter.
-func send[In, Out any](ctx context.Context, c *Client, e api.Endpoint[In, Out], in In) error {
+func (c *Client) send[In, Out any](ctx context.Context, e api.Endpoint[In, Out], in In) error {
 	return c.exchangeInTime(ctx, e.Target, in, nil)
 }
 
 // callSlow is call without the client's timeout.
-func callSlow[In, Out any](ctx context.Context, c *Client, e api.Endpoint[In, Out], in In) (out Out, err error) {
+func (c *Client) callSlow[In, Out any](ctx context.Context, e api.Endpoint[In, Out], in In) (out Out, err error) {
 	err = c.exchange(ctx, e.Target, in, &out)
 	return out, err
 }
@@ -304,8 +304,7 @@ func (c *Client) networkError(ctx context.Context, err error) error {
 		return cause // our timeouts and the caller's causes are more specific
 	}
 
-	var wrapped *url.Error
-	if errors.As(err, &wrapped) {
+	if wrapped, ok := errors.AsType[*url.Error](err); ok {
 		err = wrapped.Err // the message includes the URL already
 	}
 

@@ -12,15 +12,15 @@ import (
 
 // DraftAppUpdate translates a form to an argument for UpdateApp, and changes nothing. Mistakes in the form are in the result.
 func (c *Client) DraftAppUpdate(ctx context.Context, name string, form appform.UpdateForm) (appform.AppDraft, error) {
-	return call(ctx, c, api.DraftAppUpdate.At(name), form)
+	return c.call(ctx, api.DraftAppUpdate.At(name), form)
 }
 
 // ReleaseFiles returns the files of the successful release with the given ID.
 func (c *Client) ReleaseFiles(ctx context.Context, id string) (api.ReleaseFiles, error) {
-	return call(ctx, c, api.GetReleaseFiles.At(id), nil)
+	return c.call(ctx, api.GetReleaseFiles.At(id), nil)
 }
 
 // EditRelease starts to deploy changed files. The error is app.ErrConflict if a later release has changed them, too.
 func (c *Client) EditRelease(ctx context.Context, id string, edit api.ReleaseEdit) (app.Release, error) {
-	return call(ctx, c, api.EditRelease.At(id), edit)
+	return c.call(ctx, api.EditRelease.At(id), edit)
 }

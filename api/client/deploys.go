@@ -13,17 +13,17 @@ import (
 
 // Releases returns the last releases of each project, newest first.
 func (c *Client) Releases(ctx context.Context) ([]app.Release, error) {
-	return call(ctx, c, api.ListDeploys, nil)
+	return c.call(ctx, api.ListDeploys, nil)
 }
 
 // StartDeploy asks the brain to deploy files, and returns without waiting for the deploy to end.
 func (c *Client) StartDeploy(ctx context.Context, r app.DeployRequest) (app.Release, error) {
-	return call(ctx, c, api.StartDeploy, r)
+	return c.call(ctx, api.StartDeploy, r)
 }
 
 // PlanDeploy returns the changes that StartDeploy would make.
 func (c *Client) PlanDeploy(ctx context.Context, r app.DeployRequest) (app.DeployPlan, error) {
-	return call(ctx, c, api.PlanDeploy, r)
+	return c.call(ctx, api.PlanDeploy, r)
 }
 
 // FollowRelease passes the output of a deploy to print, in whole lines, and returns the finished deploy.
@@ -36,7 +36,7 @@ func (c *Client) FollowReleaseFrom(ctx context.Context, id string, offset int64,
 	last := app.ReleaseOutput{Offset: offset}
 	err := RetryStream(ctx, func(ctx context.Context) error {
 		for {
-			next, err := call(ctx, c, api.GetDeployOutput.At(id).With("wait", true).With("offset", last.Offset), nil)
+			next, err := c.call(ctx, api.GetDeployOutput.At(id).With("wait", true).With("offset", last.Offset), nil)
 			if err != nil {
 				return err
 			}
@@ -56,7 +56,7 @@ func (c *Client) FollowReleaseFrom(ctx context.Context, id string, offset int64,
 
 // CancelRelease cancels a queued or running deploy, without waiting for the changes to be reverted.
 func (c *Client) CancelRelease(ctx context.Context, id string) error {
-	return send(ctx, c, api.CancelDeploy.At(id), nil)
+	return c.send(ctx, api.CancelDeploy.At(id), nil)
 }
 
 // ReserveRelease returns once no other operation changes a project. That lasts until ctx ends, the release with the key has ended, or
@@ -112,7 +112,7 @@ func (c *Client) ReserveEdit(ctx context.Context, name string) (editing context.
 
 // BeginRelease begins a release whose changes the caller makes with app.WithReleaseKey. The result is zero if no release is needed.
 func (c *Client) BeginRelease(ctx context.Context, r app.ReleaseRequest) (app.Release, error) {
-	d, err := call(ctx, c, api.BeginRelease, r)
+	d, err := c.call(ctx, api.BeginRelease, r)
 	if !errors.Is(err, api.ErrMalformed) {
 		return d, err
 	}
@@ -120,7 +120,7 @@ func (c *Client) BeginRelease(ctx context.Context, r app.ReleaseRequest) (app.Re
 	r.Migrations = nil // a brain of version 0.3.0 knows none of these fields
 	r.Converting = nil
 	r.Checkout = app.Checkout{}
-	return call(ctx, c, api.BeginRelease, r)
+	return c.call(ctx, api.BeginRelease, r)
 }
 
 // ExecuteRelease has the leader carry out a plan, and calls fn with each line of its progress until that returns an error. id is one of
@@ -153,10 +153,10 @@ func (c *Client) ExecuteRelease(ctx context.Context, p app.ReleasePlan, id strin
 
 // ReportRelease renews or ends a release from BeginRelease. The error is an ErrConflict if the brain has given it up.
 func (c *Client) ReportRelease(ctx context.Context, id string, r app.ReleaseReport) error {
-	return send(ctx, c, api.ReportRelease.At(id), r)
+	return c.send(ctx, api.ReportRelease.At(id), r)
 }
 
 // RollBackProject begins a release that restores an earlier one, and returns without waiting for its end.
 func (c *Client) RollBackProject(ctx context.Context, r app.ProjectRollback) (app.Release, error) {
-	return call(ctx, c, api.RollBackProject, r)
+	return c.call(ctx, api.RollBackProject, r)
 }

@@ -13,7 +13,7 @@ import (
 
 // CreateBuild starts an image build, which waits for UploadSource.
 func (c *Client) CreateBuild(ctx context.Context, r app.BuildRequest) (app.Task, error) {
-	return call(ctx, c, api.CreateBuild, r)
+	return c.call(ctx, api.CreateBuild, r)
 }
 
 // UploadSource sends the source of a build as a gzipped tar stream, and returns when the build has received the source.
@@ -27,39 +27,39 @@ func (c *Client) UploadSource(ctx context.Context, task string, source io.Reader
 
 // Images returns the images in the brain's registry, sorted by name.
 func (c *Client) Images(ctx context.Context) ([]app.StoredImage, error) {
-	return call(ctx, c, api.ListImages, nil)
+	return c.call(ctx, api.ListImages, nil)
 }
 
 // PruneImages deletes images that no app needs.
 func (c *Client) PruneImages(ctx context.Context, r api.PruneRequest) (app.PruneResult, error) {
-	return call(ctx, c, api.PruneImages, r)
+	return c.call(ctx, api.PruneImages, r)
 }
 
 // AllowedImages returns the patterns of images that may run. An empty list allows all images.
 func (c *Client) AllowedImages(ctx context.Context) ([]string, error) {
-	a, err := call(ctx, c, api.GetAllowedImages, nil)
+	a, err := c.call(ctx, api.GetAllowedImages, nil)
 	return a.Patterns, err
 }
 
 // SetAllowedImages replaces the patterns of images that may run.
 func (c *Client) SetAllowedImages(ctx context.Context, patterns []string) error {
-	return send(ctx, c, api.SetAllowedImages, api.AllowedImages{Patterns: append([]string{}, patterns...)})
+	return c.send(ctx, api.SetAllowedImages, api.AllowedImages{Patterns: append([]string{}, patterns...)})
 }
 
 // Registries returns the configured registries, sorted by host.
 func (c *Client) Registries(ctx context.Context) ([]app.Registry, error) {
-	return call(ctx, c, api.ListRegistries, nil)
+	return c.call(ctx, api.ListRegistries, nil)
 }
 
 // PutRegistry adds or replaces the registry with the given host. With check,
 // the brain tests the connection first.
 func (c *Client) PutRegistry(ctx context.Context, r app.Registry, check bool) error {
-	return send(ctx, c, api.SetRegistry.At(r.Host).With("check", check), r)
+	return c.send(ctx, api.SetRegistry.At(r.Host).With("check", check), r)
 }
 
 // RemoveRegistry deletes the settings of a registry.
 func (c *Client) RemoveRegistry(ctx context.Context, host string) error {
-	return send(ctx, c, api.RemoveRegistry.At(host), nil)
+	return c.send(ctx, api.RemoveRegistry.At(host), nil)
 }
 
 // RegistryEndpoint returns the base URL of the brain's image registry and a transport that trusts the brain's
@@ -74,5 +74,5 @@ func (c *Client) RegistryEndpoint() (base *url.URL, via http.RoundTripper) {
 
 // PruneProjectImages deletes a project's unused images, freeing space in the project's quota.
 func (c *Client) PruneProjectImages(ctx context.Context, project string, r api.PruneRequest) (app.PruneResult, error) {
-	return call(ctx, c, api.PruneProjectImages.At(project), r)
+	return c.call(ctx, api.PruneProjectImages.At(project), r)
 }

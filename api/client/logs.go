@@ -33,7 +33,7 @@ func (c *Client) RequestSummary(ctx context.Context, project string, names []str
 	for name, values := range api.LogFilterValues(app.LogFilter{Since: since, Until: until}) {
 		e = e.With(name, values)
 	}
-	return call(ctx, c, e, nil)
+	return c.call(ctx, e, nil)
 }
 
 // DebugLogs is like Logs for Lattice's own log, from all nodes. The Source of each line is the node's name.
@@ -74,7 +74,7 @@ func (c *Client) Events(ctx context.Context, q app.EventQuery, follow bool, fn f
 	if q.Since > 0 {
 		e = e.With("since", q.Since)
 	}
-	err := stream(ctx, c, e, nil, fn)
+	err := c.stream(ctx, e, nil, fn)
 	if err == errStreamEnded && !follow {
 		return nil
 	}

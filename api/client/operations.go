@@ -26,18 +26,18 @@ func IsInterrupted(ctx context.Context) bool {
 
 // Operations returns the open operations and the last ones that have ended, newest first.
 func (c *Client) Operations(ctx context.Context) ([]app.Operation, error) {
-	return call(ctx, c, api.ListOperations, nil)
+	return c.call(ctx, api.ListOperations, nil)
 }
 
 // Operation returns an operation with its output.
 func (c *Client) Operation(ctx context.Context, id string) (app.Operation, error) {
-	return call(ctx, c, api.GetOperation.At(id), nil)
+	return c.call(ctx, api.GetOperation.At(id), nil)
 }
 
 // FollowOperation calls update after each change of an operation, and returns it when it has ended. It outlasts a change of the leader.
 func (c *Client) FollowOperation(ctx context.Context, id string, update func(app.Operation)) (last app.Operation, err error) {
 	err = RetryStream(ctx, func(ctx context.Context) error {
-		return stream(ctx, c, api.GetOperation.At(id).With("watch", true), nil, func(o app.Operation) error {
+		return c.stream(ctx, api.GetOperation.At(id).With("watch", true), nil, func(o app.Operation) error {
 			last = o
 			update(o)
 			if o.Ended() {
@@ -54,7 +54,7 @@ func (c *Client) FollowOperation(ctx context.Context, id string, update func(app
 
 // CancelOperation cancels an operation, without waiting for it to be undone. The error is an ErrConflict if it has ended.
 func (c *Client) CancelOperation(ctx context.Context, id string) error {
-	return send(ctx, c, api.CancelOperation.At(id), nil)
+	return c.send(ctx, api.CancelOperation.At(id), nil)
 }
 
 type (
@@ -89,7 +89,7 @@ func withOutputLines(ctx context.Context, next func([]byte) error) func([]byte) 
 
 // operate is stream for an endpoint that runs an operation. If ctx ends, it cancels the operation, prints what that has left, and
 // returns the cause of ctx, unless the operation has succeeded all the same.
-func operate[In, Out any](ctx context.Context, c *Client, e api.Endpoint[In, Out], in In, fn func(Out) error) error {
+func (c *Client) operate[In, Out any](ctx context.Context, e api.Endpoint[In, Out], in In, fn func(Out) error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -166,18 +166,18 @@ func (c *Client) cancelAndReport(ctx context.Context, id string) {
 
 // StopProject returns when all apps of a project have stopped.
 func (c *Client) StopProject(ctx context.Context, project string) error {
-	_, err := await(ctx, c, api.StopProject.At(project), nil)
+	_, err := c.await(ctx, api.StopProject.At(project), nil)
 	return err
 }
 
 // StartProject starts the apps of a project, each after its dependencies.
 func (c *Client) StartProject(ctx context.Context, project string) error {
-	_, err := await(ctx, c, api.StartProject.At(project), nil)
+	_, err := c.await(ctx, api.StartProject.At(project), nil)
 	return err
 }
 
 // RemoveProject removes a project's apps, tasks and schedules, and only the volumes that removal names.
 func (c *Client) RemoveProject(ctx context.Context, project string, removal api.ProjectRemoval) error {
-	_, err := await(ctx, c, api.RemoveProject.At(project), removal)
+	_, err := c.await(ctx, api.RemoveProject.At(project), removal)
 	return err
 }

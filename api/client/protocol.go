@@ -11,7 +11,7 @@ import (
 
 // Info describes the brain and its cluster. The error is app.ErrConflict if the brain is older than app.OldestProtocol.
 func (c *Client) Info(ctx context.Context) (api.Info, error) {
-	info, err := call(ctx, c, api.GetInfo, nil)
+	info, err := c.call(ctx, api.GetInfo, nil)
 	if err != nil {
 		return info, err
 	}

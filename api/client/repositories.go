@@ -11,28 +11,28 @@ import (
 
 // Repositories returns the repositories that projects are deployed from, sorted by project and without secrets.
 func (c *Client) Repositories(ctx context.Context) ([]app.RepositoryStatus, error) {
-	return call(ctx, c, api.ListRepositories, nil)
+	return c.call(ctx, api.ListRepositories, nil)
 }
 
 // Repository returns the repository of a project, or ErrNotFound.
 func (c *Client) Repository(ctx context.Context, project string) (app.RepositoryStatus, error) {
-	return call(ctx, c, api.GetRepository.At(project), nil)
+	return c.call(ctx, api.GetRepository.At(project), nil)
 }
 
 // PutRepository adds or replaces the repository of a project, without waiting for the deploy.
 func (c *Client) PutRepository(ctx context.Context, r app.Repository) (app.RepositoryStatus, error) {
-	return call(ctx, c, api.SetRepository.At(r.Project), r)
+	return c.call(ctx, api.SetRepository.At(r.Project), r)
 }
 
 // PlanRepository returns the changes that the deploy after PutRepository would make. The call waits for a download, and
 // so has no timeout.
 func (c *Client) PlanRepository(ctx context.Context, r app.Repository) (plan app.DeployPlan, err error) {
-	return callSlow(ctx, c, api.DryRunSetRepository.At(r.Project), r)
+	return c.callSlow(ctx, api.DryRunSetRepository.At(r.Project), r)
 }
 
 // SyncRepository makes the brain read the branch now. With force, the newest commit is deployed even if already tried.
 func (c *Client) SyncRepository(ctx context.Context, project string, force bool) (app.RepositoryStatus, error) {
-	return call(ctx, c, api.SyncRepository.At(project).With("force", force), nil)
+	return c.call(ctx, api.SyncRepository.At(project).With("force", force), nil)
 }
 
 // ResetToRepository is SyncRepository with force, for a deploy that also undoes the settings made by hand.
@@ -40,17 +40,17 @@ func (c *Client) ResetToRepository(ctx context.Context, project string) (app.Rep
 	if err := c.CheckProtocol(ctx); err != nil {
 		return app.RepositoryStatus{}, err
 	}
-	return call(ctx, c, api.SyncRepository.At(project).With("reset", true), nil)
+	return c.call(ctx, api.SyncRepository.At(project).With("reset", true), nil)
 }
 
 // RemoveRepository stops deploying a project from its repository. The apps stay.
 func (c *Client) RemoveRepository(ctx context.Context, project string) error {
-	return send(ctx, c, api.RemoveRepository.At(project), nil)
+	return c.send(ctx, api.RemoveRepository.At(project), nil)
 }
 
 // RepositoryWebhook returns the URL and the secret for the webhook of a project's repository.
 func (c *Client) RepositoryWebhook(ctx context.Context, project string) (app.RepositoryWebhook, error) {
-	return call(ctx, c, api.GetWebhook.At(project), nil)
+	return c.call(ctx, api.GetWebhook.At(project), nil)
 }
 
 // PassWebhook sends the leader a webhook that a router has received, and returns the status of the response.

@@ -16,12 +16,12 @@ const settingsTimeout = 2 * time.Minute
 
 // Settings returns the cluster's settings that are in force.
 func (c *Client) Settings(ctx context.Context) (api.Settings, error) {
-	return call(ctx, c, api.GetSettings, nil)
+	return c.call(ctx, api.GetSettings, nil)
 }
 
 // ChangeSettings changes some settings, and returns all of them once they are in force.
 func (c *Client) ChangeSettings(ctx context.Context, changes api.Settings) (api.Settings, error) {
-	want, err := call(ctx, c, api.ChangeSettings, changes)
+	want, err := c.call(ctx, api.ChangeSettings, changes)
 	if err != nil {
 		return nil, err
 	}
@@ -31,7 +31,7 @@ func (c *Client) ChangeSettings(ctx context.Context, changes api.Settings) (api.
 	defer cancel()
 
 	for backoff.Sleep(ctx, 200*time.Millisecond) {
-		if have, err := call(ctx, c, api.GetSettings, nil); err == nil && maps.Equal(have, want) { // it fails while the leader restarts
+		if have, err := c.call(ctx, api.GetSettings, nil); err == nil && maps.Equal(have, want) { // it fails while the leader restarts
 			return have, nil
 		}
 	}
@@ -40,5 +40,5 @@ func (c *Client) ChangeSettings(ctx context.Context, changes api.Settings) (api.
 
 // Hosts returns the host names of apps, with their certificates.
 func (c *Client) Hosts(ctx context.Context) ([]app.RoutedHost, error) {
-	return call(ctx, c, api.ListHosts, nil)
+	return c.call(ctx, api.ListHosts, nil)
 }

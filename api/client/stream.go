@@ -31,14 +31,14 @@ func decodeLine[T any](fn func(T) error) func([]byte) error {
 }
 
 // stream calls fn with each value of a response. It always returns an error, errStreamEnded if there is no other.
-func stream[In, Out any](ctx context.Context, c *Client, e api.Endpoint[In, Out], in In, fn func(Out) error) error {
+func (c *Client) stream[In, Out any](ctx context.Context, e api.Endpoint[In, Out], in In, fn func(Out) error) error {
 	return c.streamLines(ctx, e.Target, in, func(http.Header) {}, decodeLine(fn))
 }
 
 // await is operate for a stream with one value, which it returns.
-func await[In, Out any](ctx context.Context, c *Client, e api.Endpoint[In, Out], in In) (result Out, err error) {
+func (c *Client) await[In, Out any](ctx context.Context, e api.Endpoint[In, Out], in In) (result Out, err error) {
 	arrived := false
-	err = operate(ctx, c, e, in, func(v Out) error {
+	err = c.operate(ctx, e, in, func(v Out) error {
 		result = v
 		arrived = true
 		return nil

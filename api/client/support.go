@@ -12,17 +12,17 @@ import (
 
 // Diagnose returns the results of the brain's health checks.
 func (c *Client) Diagnose(ctx context.Context) ([]app.Finding, error) {
-	return call(ctx, c, api.Diagnose, nil)
+	return c.call(ctx, api.Diagnose, nil)
 }
 
 // Problems returns the background work that keeps failing.
 func (c *Client) Problems(ctx context.Context) ([]app.Problem, error) {
-	return call(ctx, c, api.ListProblems, nil)
+	return c.call(ctx, api.ListProblems, nil)
 }
 
 // SupportFiles returns diagnostic files of the brain, by name.
 func (c *Client) SupportFiles(ctx context.Context) (map[string][]byte, error) {
-	return call(ctx, c, api.GetSupportFiles, nil)
+	return c.call(ctx, api.GetSupportFiles, nil)
 }
 
 // Snapshot writes a consistent copy of the brain's store to w. After an

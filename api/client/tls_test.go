@@ -9,13 +9,13 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/api"
 	"lattice/app"
 	"lattice/auth"
 	"lattice/internal/table"
-	"lattice/test/virtualtime"
 )
 
 func TestWrongClockIsNamed(t *testing.T) {
@@ -23,7 +23,7 @@ func TestWrongClockIsNamed(t *testing.T) {
 	other, err2 := auth.OpenCA(&table.Memory{})
 	var old tls.Certificate
 	var err3 error
-	virtualtime.Test(t, func(*testing.T) { old, err3 = ours.Server(nil, nil) }) // in 2000
+	synctest.Test(t, func(*testing.T) { old, err3 = ours.Server(nil, nil) }) // in 2000
 	if err := errors.Join(err1, err2, err3); err != nil {
 		t.Fatal(err)
 	}

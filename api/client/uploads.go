@@ -29,7 +29,7 @@ func (c *Client) UploadDeploy(ctx context.Context, r api.DeployUpload, write fun
 		}
 		e = e.With("branch", r.Branch).With("image", images).With("no_files", r.NoFiles)
 	}
-	return upload(ctx, c, e, write)
+	return c.upload(ctx, e, write)
 }
 
 // ImportVolume makes a volume from the tar stream that write makes. The result has its cell, and the new name of a replaced volume.
@@ -38,7 +38,7 @@ func (c *Client) ImportVolume(ctx context.Context, r api.VolumeImport, write fun
 	e := api.ImportVolume.At(name).With("volume", own).With("cell", r.Cell).With("replace", r.Replace)
 
 	id := app.NewOperationID()
-	result, err := upload(context.WithValue(ctx, operationKey{}, id), c, e, write)
+	result, err := c.upload(context.WithValue(ctx, operationKey{}, id), e, write)
 	if err != nil && IsInterrupted(ctx) {
 		c.cancelAndReport(ctx, id)
 	}
@@ -68,7 +68,7 @@ func (c *Client) ImportDatabase(ctx context.Context, name string, r api.Database
 	}()
 
 	withBody := api.Endpoint[io.Reader, api.DatabaseImportResult]{Target: e.Target}
-	result, err := await(ctx, c, withBody, io.Reader(body))
+	result, err := c.await(ctx, withBody, io.Reader(body))
 	select {
 	case failure := <-unreadable:
 		return "", fmt.Errorf("the import failed, so %s is unchanged: read the dump: %w", name, failure)
@@ -90,7 +90,7 @@ func copyDump(ctx context.Context, w io.Writer, dump io.Reader) error {
 
 // upload sends what write makes as a gzipped body. If write fails, the body is cut off, so that the brain keeps nothing, and the error
 // is write's.
-func upload[Out any](ctx context.Context, c *Client, e api.Endpoint[api.None, Out], write func(io.Writer) error) (out Out, err error) {
+func (c *Client) upload[Out any](ctx context.Context, e api.Endpoint[api.None, Out], write func(io.Writer) error) (out Out, err error) {
 	body, w := io.Pipe()
 	written := make(chan error, 1)
 	go func() {

@@ -9,22 +9,22 @@ import (
 
 // Users returns all users, except for the holder of the admin token.
 func (c *Client) Users(ctx context.Context) ([]api.UserStatus, error) {
-	return call(ctx, c, api.ListUsers, nil)
+	return c.call(ctx, api.ListUsers, nil)
 }
 
 // AddUser creates a user, or returns ErrExists if the name is taken.
 func (c *Client) AddUser(ctx context.Context, r api.UserRequest) (api.NewUser, error) {
-	return call(ctx, c, api.AddUser, r)
+	return c.call(ctx, api.AddUser, r)
 }
 
 // ChangeUser changes a user's password or token.
 func (c *Client) ChangeUser(ctx context.Context, name string, r api.UserChange) (api.NewUser, error) {
-	return call(ctx, c, api.ChangeUser.At(name), r)
+	return c.call(ctx, api.ChangeUser.At(name), r)
 }
 
 // RemoveUser deletes a user and ends their sessions.
 func (c *Client) RemoveUser(ctx context.Context, name string) error {
-	return send(ctx, c, api.RemoveUser.At(name), nil)
+	return c.send(ctx, api.RemoveUser.At(name), nil)
 }
 
 // DryRunChangeUser returns the predicted effect of ChangeUser.
@@ -32,7 +32,7 @@ func (c *Client) DryRunChangeUser(ctx context.Context, name string, r api.UserCh
 	if err := c.CheckProtocol(ctx); err != nil { // an unsupported brain would make the change
 		return api.NewUser{}, err
 	}
-	return call(ctx, c, api.DryRunChangeUser.At(name), r)
+	return c.call(ctx, api.DryRunChangeUser.At(name), r)
 }
 
 // DryRunRemoveUser returns the predicted effect of RemoveUser.
@@ -40,18 +40,18 @@ func (c *Client) DryRunRemoveUser(ctx context.Context, name string) (api.Removed
 	if err := c.CheckProtocol(ctx); err != nil { // an unsupported brain would make the change
 		return api.RemovedUser{}, err
 	}
-	return call(ctx, c, api.DryRunRemoveUser.At(name), nil)
+	return c.call(ctx, api.DryRunRemoveUser.At(name), nil)
 }
 
 // Session returns the client's own user.
 func (c *Client) Session(ctx context.Context) (api.LoginSession, error) {
-	return call(ctx, c, api.GetSession, nil)
+	return c.call(ctx, api.GetSession, nil)
 }
 
 // LoginLink returns a link that logs a browser in once, as the client's own
 // user.
 func (c *Client) LoginLink(ctx context.Context) (api.LoginLink, error) {
-	return call(ctx, c, api.CreateLoginLink, nil)
+	return c.call(ctx, api.CreateLoginLink, nil)
 }
 
 // Transport returns a transport that trusts the brain's certificate and sends no token.
@@ -59,15 +59,15 @@ func (c *Client) Transport() http.RoundTripper { return c.http.Transport }
 
 // SSHKeys returns the public keys for the SSH port.
 func (c *Client) SSHKeys(ctx context.Context) ([]api.SSHKey, error) {
-	return call(ctx, c, api.ListSSHKeys, nil)
+	return c.call(ctx, api.ListSSHKeys, nil)
 }
 
 // AddSSHKey adds a public key.
 func (c *Client) AddSSHKey(ctx context.Context, r api.SSHKeyRequest) (api.SSHKey, error) {
-	return call(ctx, c, api.AddSSHKey, r)
+	return c.call(ctx, api.AddSSHKey, r)
 }
 
 // RemoveSSHKey removes a public key, and ends the sessions opened with that key.
 func (c *Client) RemoveSSHKey(ctx context.Context, name string) error {
-	return send(ctx, c, api.RemoveSSHKey.At(name), nil)
+	return c.send(ctx, api.RemoveSSHKey.At(name), nil)
 }

@@ -10,12 +10,12 @@ import (
 
 // Variables returns the variables of all projects, without their values.
 func (c *Client) Variables(ctx context.Context) ([]app.Variable, error) {
-	return call(ctx, c, api.ListVariables, nil)
+	return c.call(ctx, api.ListVariables, nil)
 }
 
 // VariableValues returns the values that a deploy of a project can use. There are none if the user can't deploy that project anyway.
 func (c *Client) VariableValues(ctx context.Context, project string) (app.ProjectVariables, error) {
-	vars, err := call(ctx, c, api.GetVariables.At(project), nil)
+	vars, err := c.call(ctx, api.GetVariables.At(project), nil)
 	if errors.Is(err, app.ErrNotFound) || errors.Is(err, app.ErrForbidden) {
 		return app.ProjectVariables{}, nil
 	}
@@ -25,11 +25,11 @@ func (c *Client) VariableValues(ctx context.Context, project string) (app.Projec
 // ChangeVariables returns the releases that a change has begun, without waiting for them. The change is stored when one
 // of them succeeds, or at once if there are none.
 func (c *Client) ChangeVariables(ctx context.Context, project string, change app.VariablesChange) ([]app.Release, error) {
-	return call(ctx, c, api.ChangeVariables.At(project), change)
+	return c.call(ctx, api.ChangeVariables.At(project), change)
 }
 
 // PurgeVariables deletes the variables and the releases of a project, or returns ErrConflict if it still has apps.
 func (c *Client) PurgeVariables(ctx context.Context, project string) error {
-	_, err := call(ctx, c, api.PurgeVariables.At(project), nil)
+	_, err := c.call(ctx, api.PurgeVariables.At(project), nil)
 	return err
 }

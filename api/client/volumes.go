@@ -12,7 +12,7 @@ import (
 func (c *Client) BackUpVolume(
 	ctx context.Context, id string, r api.VolumeBackupRequest, progress func(app.VolumeProgress),
 ) (app.VolumeBackup, error) {
-	last, err := copyVolume(ctx, c, api.BackUpVolume.At(id), r, progress)
+	last, err := c.copyVolume(ctx, api.BackUpVolume.At(id), r, progress)
 	if err != nil || last.Backup == nil {
 		return app.VolumeBackup{}, err
 	}
@@ -21,19 +21,19 @@ func (c *Client) BackUpVolume(
 
 // MoveVolume moves a volume to another cell, and calls progress until the move is complete.
 func (c *Client) MoveVolume(ctx context.Context, id string, r api.VolumeMoveRequest, progress func(app.VolumeProgress)) error {
-	_, err := copyVolume(ctx, c, api.MoveVolume.At(id), r, progress)
+	_, err := c.copyVolume(ctx, api.MoveVolume.At(id), r, progress)
 	return err
 }
 
 // PlanVolumeFailover returns the data loss that a failover to the copy on a cell would cause. An empty cell selects the
 // newest copy.
 func (c *Client) PlanVolumeFailover(ctx context.Context, id, cell string) (app.VolumeFailover, error) {
-	return call(ctx, c, api.PlanVolumeFailover.At(id).With("to", cell), nil)
+	return c.call(ctx, api.PlanVolumeFailover.At(id).With("to", cell), nil)
 }
 
 // FailOverVolume makes a copy of a volume take over from the lost cell, and returns a description of the failover.
 func (c *Client) FailOverVolume(ctx context.Context, id string, r app.VolumeFailoverRequest) (f app.VolumeFailover, err error) {
-	return await(ctx, c, api.FailOverVolume.At(id), r)
+	return c.await(ctx, api.FailOverVolume.At(id), r)
 }
 
 // RestoreVolume makes a volume from a backup, calls progress until the restore is complete, and returns the final
@@ -41,34 +41,34 @@ func (c *Client) FailOverVolume(ctx context.Context, id string, r app.VolumeFail
 func (c *Client) RestoreVolume(
 	ctx context.Context, backup string, r api.VolumeRestoreRequest, progress func(app.VolumeProgress),
 ) (app.VolumeProgress, error) {
-	return copyVolume(ctx, c, api.RestoreVolume.At(backup), r, progress)
+	return c.copyVolume(ctx, api.RestoreVolume.At(backup), r, progress)
 }
 
 // UndoRestore puts back a volume that a restore has replaced. The result names the volumes that were set aside in turn.
 func (c *Client) UndoRestore(ctx context.Context, id string, r api.VolumeUndoRequest) (app.VolumeProgress, error) {
-	return copyVolume(ctx, c, api.UndoRestore.At(id), r, func(app.VolumeProgress) {})
+	return c.copyVolume(ctx, api.UndoRestore.At(id), r, func(app.VolumeProgress) {})
 }
 
 // PlanVolumeBackups sets when a volume is backed up. An empty plan ends that.
 func (c *Client) PlanVolumeBackups(ctx context.Context, id string, p app.VolumeBackupPlan) error {
-	return send(ctx, c, api.ScheduleVolumeBackups.At(id), p)
+	return c.send(ctx, api.ScheduleVolumeBackups.At(id), p)
 }
 
 // VolumeBackups returns all backups by volume, the newest first.
 func (c *Client) VolumeBackups(ctx context.Context) ([]app.VolumeBackup, error) {
-	return call(ctx, c, api.ListVolumeBackups, nil)
+	return c.call(ctx, api.ListVolumeBackups, nil)
 }
 
 // RemoveVolumeBackup deletes a backup.
 func (c *Client) RemoveVolumeBackup(ctx context.Context, name string) error {
-	return send(ctx, c, api.RemoveVolumeBackup.At(name), nil)
+	return c.send(ctx, api.RemoveVolumeBackup.At(name), nil)
 }
 
 // copyVolume makes a request that responds with its progress, and returns the last line.
-func copyVolume[In any](
-	ctx context.Context, c *Client, e api.Endpoint[In, app.VolumeProgress], in In, progress func(app.VolumeProgress),
+func (c *Client) copyVolume[In any](
+	ctx context.Context, e api.Endpoint[In, app.VolumeProgress], in In, progress func(app.VolumeProgress),
 ) (last app.VolumeProgress, err error) {
-	err = operate(ctx, c, e, in, func(p app.VolumeProgress) error {
+	err = c.operate(ctx, e, in, func(p app.VolumeProgress) error {
 		last = p
 		progress(p)
 		return nil

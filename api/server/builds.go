@@ -63,8 +63,7 @@ func (s *server) uploadSource(c *gin.Context) error {
 	}
 
 	err = s.cfg.Builds.UploadSource(c.Request.Context(), t.Name, http.MaxBytesReader(c.Writer, c.Request.Body, most))
-	var big *http.MaxBytesError
-	if errors.As(err, &big) {
+	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		err = api.Errorf(api.ErrTooLarge,
 			"the compressed source is larger than %d MiB: exclude files in .dockerignore, or start the brain with a larger --max-build-source-mb",
 			most>>20)

@@ -15,7 +15,6 @@ import (
 
 	"lattice/api"
 	"lattice/app"
-	"lattice/test/virtualtime"
 )
 
 // slowLogs calls work for each search.
@@ -45,7 +44,7 @@ func TestExpensiveRequestsWaitForTheirUser(t *testing.T) {
 			run(app.WithPrincipal(c.Request.Context(), callerOf(c)), nil)
 		}},
 	} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			var begun atomic.Int32
 			finish := make(chan struct{})
 			work := func() { begun.Add(1); <-finish }
@@ -77,7 +76,7 @@ func TestExpensiveRequestsWaitForTheirUser(t *testing.T) {
 }
 
 func TestRightPasswordsAreLimitedForEachAddress(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := newLoginLimiter()
 		password := api.LoginRequest{Name: "ann", Password: "right"}
 		login := func(addr string, r api.LoginRequest, want error) {
@@ -102,7 +101,7 @@ func TestRightPasswordsAreLimitedForEachAddress(t *testing.T) {
 }
 
 func TestGuessingLocksNobodyOut(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := newLoginLimiter()
 		checked := 0
 		login := func(addr string, result error) error {

@@ -7,12 +7,12 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/api"
 	"lattice/app"
 	"lattice/internal/table"
-	"lattice/test/virtualtime"
 )
 
 // A countingStore counts writes, and fails them with err if that is set.
@@ -51,7 +51,7 @@ func logIn(t *testing.T, ss *loginSessions) string {
 }
 
 func TestLoginsSurviveRestarts(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := &countingStore{}
 		ss := restartSessions(t, db)
 		used := logIn(t, ss)

@@ -15,9 +15,10 @@ import (
 	"strings"
 	"testing"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"lattice/api"
+	yamlfile "lattice/apply/yaml"
 )
 
 var update = flag.Bool("update", false, "write api/openapi.yaml")
@@ -67,13 +68,11 @@ func generateOpenAPI(t *testing.T) []byte {
 	components := root.Content[len(root.Content)-1]
 	components.Content = append(components.Content, toNode(object{"responses", errs, "schemas", g.schemas.all()}).Content...)
 	root.Content = slices.Insert(root.Content, len(root.Content)-2, toNode(object{"paths", paths}).Content...)
-	var out bytes.Buffer
-	enc := yaml.NewEncoder(&out)
-	enc.SetIndent(2)
-	if err := enc.Encode(root); err != nil {
+	encoded, err := yamlfile.Encode(root)
+	if err != nil {
 		t.Fatal(err)
 	}
-	return out.Bytes()
+	return encoded
 }
 
 var pathParameter = regexp.MustCompile(`:(\w+)`)
@@ -102,7 +101,7 @@ func (g *generator) operation(op *api.Operation) object {
 	summary, description, _ := strings.Cut(op.Summary, ". ")
 	role := roles[op.Role]
 	security := []any{}
-	for _, scheme := range strings.Fields(role.schemes) {
+	for scheme := range strings.FieldsSeq(role.schemes) {
 		security = append(security, object{scheme, []any{}})
 	}
 	o := object{"tags", []string{op.Tag}, "operationId", op.ID, "summary", summary,

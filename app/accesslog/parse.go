@@ -58,8 +58,8 @@ func parseText(text string) (r app.LoggedRequest, ok bool) {
 
 	text, isTruncated := strings.CutPrefix(text, "…")
 	r.Method, r.Path, _ = strings.Cut(request, " ")
-	if i := strings.LastIndexByte(r.Path, ' '); i >= 0 && !isTruncated {
-		r.Path = r.Path[:i]
+	if !isTruncated {
+		r.Path, _, _ = strings.CutLast(r.Path, " ")
 	}
 
 	status, text, _ := strings.Cut(strings.TrimPrefix(text, " "), " ")

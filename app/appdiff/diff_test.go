@@ -71,8 +71,8 @@ func (f filler) fill(v reflect.Value) {
 			v.Set(reflect.ValueOf(time.Unix(f.Int64N(2), 0).UTC()))
 			return
 		}
-		for i := range v.NumField() {
-			f.fill(v.Field(i))
+		for _, field := range v.Fields() {
+			f.fill(field)
 		}
 	default:
 		panic("teach the test to fill a " + v.Type().String())

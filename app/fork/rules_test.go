@@ -150,7 +150,7 @@ func TestEgressIsWithinBothLimits(t *testing.T) {
 		}
 
 		for _, protocol := range []string{"tcp", "udp", "icmp"} {
-			for _, text := range strings.Fields("10.1.1.1:0 10.1.1.1:443 10.1.1.1:80 10.2.0.1:25 192.0.2.1:53 192.0.2.1:443") {
+			for text := range strings.FieldsSeq("10.1.1.1:0 10.1.1.1:443 10.1.1.1:80 10.2.0.1:25 192.0.2.1:53 192.0.2.1:443") {
 				to := netip.MustParseAddrPort(text)
 				if Egress(own, parent).Allows(protocol, to) && !(own.Allows(protocol, to) && parent.Allows(protocol, to)) {
 					t.Fatalf("the fork may connect to %s/%s", to, protocol)

@@ -347,11 +347,11 @@ func hasLabelSuffix(label, project string) bool {
 
 // cutPort returns a label without the -PORT suffix, and reports whether the suffix was present.
 func cutPort(label string) (string, bool) {
-	i := strings.LastIndexByte(label, '-')
-	if _, err := strconv.ParseUint(label[i+1:], 10, 16); err != nil || i < 0 || label[i+1] == '0' {
+	name, port, _ := strings.CutLast(label, "-")
+	if _, err := strconv.ParseUint(port, 10, 16); err != nil || port[0] == '0' {
 		return label, false
 	}
-	return label[:i], true
+	return name, true
 }
 
 // withoutPort returns the default host of which host could be a NAME-PORT host. The number at the end of a project's

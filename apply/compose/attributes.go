@@ -175,6 +175,8 @@ func judge(f loader.UnsupportedAttribute) (note, refusal string) {
 		return "", "a hook only has image, command, user, working_dir and environment: set the rest for its service"
 	case f.Path.Matches("services.*.storage_opt.size"): // the specification names no options
 		return "", ""
+	case f.Path.Matches("services.*.storage_opt.*"):
+		return "", "the only storage option is size"
 	case f.Path.Matches("services.*.pid") && strings.Contains(value, ":"):
 		return "", "services don't see the processes of others: run both programs in one container"
 	}

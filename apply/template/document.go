@@ -8,7 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
+
+	yamlfile "lattice/apply/yaml"
 )
 
 // This file edits YAML as nodes, so that the user's copy keeps the order and the comments.
@@ -83,11 +85,8 @@ func encodeDocument(root *yaml.Node) (string, error) {
 		}
 	})
 
-	var text strings.Builder
-	encoder := yaml.NewEncoder(&text)
-	encoder.SetIndent(2)
-	err := errors.Join(encoder.Encode(root), encoder.Close())
-	return text.String(), err
+	text, err := yamlfile.Encode(root)
+	return string(text), err
 }
 
 // entries yields the keys and values of a mapping, and nothing for other nodes.

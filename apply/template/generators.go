@@ -12,9 +12,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"uuid"
 
 	"github.com/golang-jwt/jwt/v5"
-	"github.com/google/uuid"
 
 	"lattice/internal/lazy"
 )
@@ -37,7 +37,7 @@ func (r *resolver) generate(expression string) (string, error) {
 	case "domain":
 		return cmp.Or(r.Domain, "localhost"), nil
 	case "uuid":
-		return uuid.NewString(), nil
+		return uuid.NewV4().String(), nil
 	case "username":
 		return randomText(letters, 10), nil
 	case "email":

@@ -15,10 +15,9 @@ import (
 	"slices"
 	"strings"
 
-	yaml "go.yaml.in/yaml/v3"
+	yaml "go.yaml.in/yaml/v4"
 
 	"lattice/app"
-	"lattice/internal/lazy"
 )
 
 const (
@@ -47,7 +46,7 @@ func Documents(data []byte) ([]*Node, error) {
 		case errors.Is(err, io.EOF):
 			return docs, nil
 		case err != nil:
-			return nil, syntaxError(err)
+			return nil, syntaxError(err, data)
 		case len(doc.Content) == 0 || IsNull(doc.Content[0]):
 			continue
 		}
@@ -143,8 +142,8 @@ func Fields(n *Node) []Field {
 			from = v.Content
 		}
 
-		for i := len(from) - 1; i >= 0; i-- { // the first one wins
-			merged = append(merged, Fields(from[i])...)
+		for _, mapping := range slices.Backward(from) { // the first one wins
+			merged = append(merged, Fields(mapping)...)
 		}
 	}
 
@@ -373,12 +372,18 @@ func (d decoder) listed(all []JSONField) []string {
 	return names
 }
 
-var yamlLine = lazy.Regexp(`line \d+`)
-
 // syntaxError returns an error with the line number, but without the content of the file.
-func syntaxError(err error) error {
-	if line := yamlLine().FindString(err.Error()); line != "" {
-		return app.Invalid("%s: invalid YAML or JSON: check the indentation and quotes", line)
+func syntaxError(err error, data []byte) error {
+	invalid, ok := errors.AsType[*yaml.LoadError](err)
+	if !ok || invalid.Mark.Line == 0 {
+		return app.Invalid("invalid YAML or JSON")
 	}
-	return app.Invalid("invalid YAML or JSON")
+
+	// A missing quote, colon or bracket is noticed later, so the line where its value begins is of more use.
+	line := invalid.Mark.Line
+	isAtEnd := line > bytes.Count(bytes.TrimSuffix(data, []byte("\n")), []byte("\n"))+1
+	if (isAtEnd || invalid.Stage == yaml.ScannerStage) && invalid.ContextMark.Line > 0 {
+		line = invalid.ContextMark.Line
+	}
+	return app.Invalid("line %d: invalid YAML or JSON: check the indentation and quotes", line)
 }

@@ -23,12 +23,30 @@ func TestAliasesAreLimited(t *testing.T) {
 		{"a merged mapping", "a: &a {x: " + long + "}\nb: [" + strings.Repeat("{<<: *a},", 11) + "]", false},
 		{"many values", repeated("["+strings.Repeat("1,", 1000)+"]", 101), false},
 		{"many documents", strings.Repeat(repeated("["+strings.Repeat("1,", 1000)+"]", 50)+"---\n", 3), false},
-		{"an anchor of an earlier document", "a: &a " + long + "\n" + strings.Repeat("---\nb: *a\n", 11), false},
 		{"an alias of itself", "a: &a [*a]", false},
 	} {
 		_, err := yaml.Documents([]byte(tt.file))
 		if tt.ok != (err == nil) || (!tt.ok && !errors.Is(err, app.ErrInvalid)) || tt.ok != (yaml.CheckAliases([]byte(tt.file)) == nil) {
 			t.Errorf("%s: got %v, want accepted: %v", tt.name, err, tt.ok)
+		}
+	}
+}
+
+func TestSyntaxErrorsNameTheLine(t *testing.T) {
+	for _, tt := range []struct{ name, file, want string }{
+		{"a missing quote", "a: 1\nb: \"secret\nc: 2\nd: 3\n", "line 2: "},
+		{"a missing colon", "a: 1\nsecret\nc: 2\n", "line 2: "},
+		{"wrong indentation", "a: 1\nb:\n  c: 1\n secret: 2\n", "line 4: "},
+		{"a tab", "a:\n\tsecret: 1\n", "line 2: "},
+		{"an unknown anchor", "a: 1\nb: *secret\n", "line 2: "},
+		{"an anchor of an earlier document", "a: &secret 1\n---\nb: *secret\n", "line 3: "},
+		{"a missing bracket", "a: 1\nb: [secret\n", "line 2: "},
+		{"a missing comma", "{\n\"a\": \"1\"\n\"secret\": 2\n}\n", "line 3: "},
+		{"invalid UTF-8", "secret: \xff", "invalid YAML"},
+	} {
+		_, err := yaml.Documents([]byte(tt.file))
+		if !errors.Is(err, app.ErrInvalid) || !strings.HasPrefix(err.Error(), tt.want) || strings.Contains(err.Error(), "secret") {
+			t.Errorf("%s: got %v, want %q and nothing of the file", tt.name, err, tt.want)
 		}
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 
-	yaml "go.yaml.in/yaml/v3"
+	yaml "go.yaml.in/yaml/v4"
 
 	"lattice/app"
 	"lattice/internal/lazy"
@@ -29,11 +29,13 @@ func FromJSON(data []byte) ([]byte, error) {
 	}
 
 	useBlockStyle(&n)
-	var out bytes.Buffer
-	enc := yaml.NewEncoder(&out)
-	enc.SetIndent(2)
-	err := enc.Encode(&n)
-	return out.Bytes(), err
+	return Encode(&n)
+}
+
+// Encode returns the text of n, indented by two spaces. Long values stay on one line, so that diff and grep work on them.
+func Encode(n *Node) ([]byte, error) {
+	const unlimited = -1
+	return yaml.Dump(n, yaml.WithV3Defaults(), yaml.WithIndent(2), yaml.WithLineWidth(unlimited))
 }
 
 // useBlockStyle removes braces and unnecessary quotes.

@@ -37,3 +37,11 @@ func TestFromJSON(t *testing.T) {
 		t.Errorf("got %q, %v, want %q from\n%s", got, err, want, text)
 	}
 }
+
+func TestLongValuesStayOnOneLine(t *testing.T) {
+	long := strings.Repeat("word ", 100) + "end"
+	text, err := yaml.FromJSON([]byte(`{"list": ["` + long + `"]}`))
+	if want := "list:\n  - \"" + long + "\"\n"; err != nil || string(text) != want {
+		t.Errorf("got %q, %v, want %q", text, err, want)
+	}
+}

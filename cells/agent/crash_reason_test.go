@@ -21,7 +21,7 @@ func TestExplainError(t *testing.T) {
 		{fmt.Errorf("%w x: no such image", cells.ErrImage), "image x: no such image", app.CauseImage},
 		{fmt.Errorf("%w: no such file", cells.ErrCommand), "start command: no such file", app.CauseCommand},
 		{errors.New("image processing failed"), "image processing failed", ""},
-		{fmt.Errorf("stopped: %w", &causedError{errors.New("too big"), app.CauseDisk, 0}), "stopped: too big", app.CauseDisk},
+		{fmt.Errorf("stopped: %w", error(&causedError{errors.New("too big"), app.CauseDisk, 0})), "stopped: too big", app.CauseDisk},
 		{fmt.Errorf("save instance: %w", &fs.PathError{Op: "write", Path: "/x", Err: syscall.ENOSPC}),
 			"the disk of cell c1 is full: free up some space there: save instance: write /x: no space left on device",
 			app.CauseCellDisk},

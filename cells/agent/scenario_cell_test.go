@@ -25,7 +25,6 @@ import (
 	"lattice/internal/memnet"
 	"lattice/internal/notify"
 	"lattice/test/fakehost"
-	"lattice/test/virtualtime"
 
 	"lattice/app/wire"
 )
@@ -40,7 +39,7 @@ func scenario(t *testing.T, test func(*cell)) {
 		runs = 2
 	}
 	for seed := range uint64(runs) {
-		virtualtime.Test(t, func(t *testing.T) { test(newCell(t, seed)) })
+		synctest.Test(t, func(t *testing.T) { test(newCell(t, seed)) })
 	}
 }
 

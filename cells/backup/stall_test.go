@@ -7,10 +7,10 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/test/tier"
-	"lattice/test/virtualtime"
 )
 
 func TestWatchdog(t *testing.T) {
@@ -31,7 +31,7 @@ func TestWatchdog(t *testing.T) {
 		"only keeps its lock": {step: func(r restic, _ int) { r.request("/locks/1") }, stalls: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				var dog watchdog
 				ctx, stop := dog.watch(t.Context())
 				defer stop()

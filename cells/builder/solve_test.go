@@ -6,12 +6,11 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/moby/buildkit/cache"
 	"github.com/moby/buildkit/client"
-
-	"lattice/test/virtualtime"
 )
 
 // engineWithLayer returns an engine whose cache has the given limit in bytes, and holds a layer with a file of 1 MiB.
@@ -79,7 +78,7 @@ func TestCacheLimitCoversLayersThatAreReleasedLate(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			e, layer, file := engineWithLayer(t, tt.limit, tt.isMutable)
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				release := time.AfterFunc(tt.heldFor, func() { layer.Release(t.Context()) })
 				defer release.Stop()
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/containerd/containerd/v2/core/content"
@@ -16,8 +17,6 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	bolt "go.etcd.io/bbolt"
-
-	"lattice/test/virtualtime"
 )
 
 // A gcTest has containerd's real database and content store, with a gcScheduler.
@@ -30,7 +29,7 @@ type gcTest struct {
 
 // withGCScheduler calls test in virtual time, after the collection at the start.
 func withGCScheduler(t *testing.T, test func(g gcTest)) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := gcTest{t: t, ctx: namespaces.WithNamespace(t.Context(), namespace)}
 		file, err := bolt.Open(filepath.Join(t.TempDir(), "meta.db"), 0o600, &bolt.Options{NoSync: true})
 		g.check(err)

@@ -3,13 +3,12 @@ package containerd
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"lattice/test/virtualtime"
 )
 
 func TestIdleCache(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var c idleCache[int]
 		reads := 0
 		expect := func(when, guid string, cpu time.Duration, want int) {

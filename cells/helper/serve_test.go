@@ -10,7 +10,7 @@ import (
 
 func TestSite(t *testing.T) {
 	files := fstest.MapFS{}
-	for _, name := range strings.Fields("index.html about.html 404.html docs/index.html img/a.svg .env docs/.git/config " +
+	for name := range strings.FieldsSeq("index.html about.html 404.html docs/index.html img/a.svg .env docs/.git/config " +
 		".well-known/security.txt .well-known/.hidden") {
 		files[name] = &fstest.MapFile{Data: []byte(name)}
 	}

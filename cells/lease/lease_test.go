@@ -22,7 +22,6 @@ import (
 	"lattice/app"
 	"lattice/app/wire"
 	"lattice/test/tier"
-	"lattice/test/virtualtime"
 )
 
 // A world is cells whose requests reach each other's handlers, in a bubble with a simulated clock. The cell "a" is the
@@ -45,7 +44,7 @@ type world struct {
 
 func inWorld(t *testing.T, test func(w *world)) {
 	t.Helper()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		w := &world{t: t, dir: t.TempDir(), began: time.Now(), cells: map[string]*Leases{}, stops: map[string]func(){}}
 		defer func() {
 			for _, id := range []string{"a", "b", "c", "d"} {
@@ -451,8 +450,7 @@ func TestNeverServesWhenFenced(t *testing.T) {
 					w.kill(id)
 				}
 
-				time.Sleep(200 * time.Millisecond)
-				synctest.Wait()
+				synctest.Sleep(200 * time.Millisecond)
 				for _, f := range w.report(id).Fences {
 					reported[id] = f.Fence
 				}

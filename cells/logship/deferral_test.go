@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"lattice/internal/diskspace/disktest"
-	"lattice/test/virtualtime"
 )
 
 // A blindWatcher reports no changes.
@@ -21,7 +20,7 @@ func (blindWatcher) Close() error                            { return nil }
 func (blindWatcher) Run(ctx context.Context, _ func(string)) { <-ctx.Done() }
 
 func TestCatchUpWaitsForTheLinesOfAnEarlierProcess(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		root := t.TempDir()
 		write(t, root, "earlier", 3, 0, false)
 		m := memory{}

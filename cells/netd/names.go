@@ -194,11 +194,11 @@ func (n names) has(name string) bool {
 
 // lookupFull looks up a name that ends with its project.
 func (n names) lookupFull(from asker, name string, aliases aliasRule) (found []netip.Addr, exists bool) {
-	i := strings.LastIndexByte(name, '.')
-	if i < 0 {
+	name, project, hasProject := strings.CutLast(name, ".")
+	if !hasProject {
 		return nil, false
 	}
-	return n.lookupIn(scope{project: name[i+1:]}, from, name[:i], aliases)
+	return n.lookupIn(scope{project: project}, from, name, aliases)
 }
 
 // lookupIn looks up APP, a host name, instances.APP or INDEX.APP.

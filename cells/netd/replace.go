@@ -49,7 +49,7 @@ func (d *daemon) replace(program string) {
 // name.
 func inheritedFiles() (map[string]*os.File, error) {
 	files := map[string]*os.File{}
-	for _, s := range strings.Fields(os.Getenv(control.FilesEnv)) {
+	for s := range strings.FieldsSeq(os.Getenv(control.FilesEnv)) {
 		name, number, _ := strings.Cut(s, "=")
 		fd, err := strconv.Atoi(number)
 		if err != nil {

@@ -47,7 +47,7 @@ func TestProgressOnATerminal(t *testing.T) {
 	}, "|")
 
 	var got []string
-	for _, part := range strings.Split(out.String(), "\r") {
+	for part := range strings.SplitSeq(out.String(), "\r") {
 		part = strings.ReplaceAll(part, "\x1b[K", "")
 		if spin, _, ok := strings.Cut(part, " web: 1 of 2 running, pulling the image: 1M of 2M (50%)"); ok {
 			part = spin

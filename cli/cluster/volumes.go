@@ -82,7 +82,7 @@ func volumesTable(all []app.VolumeStatus) *cmdutil.Table {
 			snapshots, copiesField(v, now), failover, backup, v.ID, volumeNote(v))
 	}
 
-	for column := len(t.Rows[0]) - 1; column >= 0; column-- {
+	for column := range slices.Backward(t.Rows[0]) {
 		if !slices.ContainsFunc(t.Rows[1:], func(row []cmdutil.Field) bool { return row[column].Text != "" }) {
 			for i := range t.Rows {
 				t.Rows[i] = slices.Delete(t.Rows[i], column, column+1)

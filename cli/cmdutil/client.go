@@ -103,7 +103,7 @@ func (t Target) Brains() (urls []string) {
 	}
 
 	text, _ := ReadSmallFile(path) // without the file, the brains are learned again
-	for _, line := range strings.Fields(text) {
+	for line := range strings.FieldsSeq(text) {
 		if url, err := ParseTargetURL(line); err == nil {
 			urls = append(urls, url)
 		}

@@ -226,10 +226,8 @@ func OnlyWith(cmd *cobra.Command, flag string, with ...string) error {
 		if err != nil || cmd.InheritedFlags().Lookup(f.Name) != nil {
 			return
 		}
-		for _, name := range append(with, flag) {
-			if f.Name == name {
-				return
-			}
+		if slices.Contains(append(with, flag), f.Name) {
+			return
 		}
 		err = UsageError(cmd, "--%s can't be combined with --%s", flag, f.Name)
 	})

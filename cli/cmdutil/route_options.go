@@ -62,13 +62,13 @@ func parseRouteOption(text string) (which *app.Route, key, value string, err err
 		return nil, "", "", fmt.Errorf("--route-option %s: write [HOST[/PATH]:]KEY=VALUE", shownOption(text))
 	}
 
-	if at := strings.LastIndexByte(key, ':'); at >= 0 {
-		r, err := app.ParseRoute(key[:at])
+	if route, option, hasRoute := strings.CutLast(key, ":"); hasRoute {
+		r, err := app.ParseRoute(route)
 		if err != nil {
 			return nil, "", "", err
 		}
 		which = &r
-		key = key[at+1:]
+		key = option
 	}
 
 	if file, ok := strings.CutPrefix(value, "@"); ok && key == "basic-auth" {

@@ -3,13 +3,12 @@ package serve
 import (
 	"io"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"lattice/test/virtualtime"
 )
 
 func TestHangingLogOnlyDelaysOneLine(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		disk, out := io.Pipe()
 		dropped := make(chan int64)
 		w := newLogWriter()

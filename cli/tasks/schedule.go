@@ -245,8 +245,7 @@ func writeSchedule(w *cmdutil.Screen, s app.Schedule) {
 	io.WriteString(w, "\n")
 	var h cmdutil.Table
 	h.Header("Time", "Task", "State", "Remarks")
-	for i := len(s.History) - 1; i >= 0; i-- {
-		r := s.History[i]
+	for _, r := range slices.Backward(s.History) {
 		h.Row(timeIn(r.At, s.TimeZone), cmdutil.OrDash(r.Task), runState(r), cmdutil.OrDash(runRemarks(r)))
 	}
 	h.Write(w)

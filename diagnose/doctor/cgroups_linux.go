@@ -107,7 +107,7 @@ func cgroupControllers() (version int, have map[string]bool, err error) {
 
 	if st.Type == unix.CGROUP2_SUPER_MAGIC {
 		data, err := os.ReadFile(filepath.Join(cgroupMount, "cgroup.controllers"))
-		for _, name := range strings.Fields(string(data)) {
+		for name := range strings.FieldsSeq(string(data)) {
 			have[name] = true
 		}
 		return 2, have, err

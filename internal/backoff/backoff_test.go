@@ -2,9 +2,8 @@ package backoff
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"lattice/test/virtualtime"
 )
 
 func TestDelay(t *testing.T) {
@@ -16,7 +15,7 @@ func TestDelay(t *testing.T) {
 }
 
 func TestAligned(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const ms = time.Millisecond
 		time.Sleep(300 * ms) // the virtual clock starts at a whole second
 

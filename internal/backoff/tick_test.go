@@ -2,14 +2,14 @@ package backoff_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/internal/backoff"
-	"lattice/test/virtualtime"
 )
 
 func TestTicksCoincide(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		midnight := time.Now()
 		time.Sleep(300 * time.Millisecond)
 		for _, c := range []struct{ interval, want time.Duration }{

@@ -12,11 +12,11 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/internal/diskspace"
 	"lattice/internal/diskspace/disktest"
-	"lattice/test/virtualtime"
 )
 
 // spare writes a file of 10 MiB for each cost, and lets k delete it. left returns the costs whose files are there.
@@ -94,7 +94,7 @@ func TestTheReserveIncludesInodes(t *testing.T) {
 
 func TestRunKeepsCachesUntilTheReserveIsReached(t *testing.T) {
 	dir := disktest.New(t, 100)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		k := diskspace.NewKeeper(80)
 		left := spare(t, k, dir, diskspace.Copy, diskspace.Cache)
 		ctx, stop := context.WithCancel(t.Context())

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/net/nettest"
@@ -17,7 +18,6 @@ import (
 	"lattice/internal/egress"
 	"lattice/internal/memnet"
 	"lattice/internal/netstack"
-	"lattice/test/virtualtime"
 )
 
 func check(t *testing.T, err error) {
@@ -89,7 +89,7 @@ func (s server) receive(t *testing.T) string {
 
 // onBoth runs a test in memory and with the kernel's sockets, which must behave the same.
 func onBoth(t *testing.T, test func(*testing.T, *memnet.Network)) {
-	t.Run("memory", func(t *testing.T) { virtualtime.Test(t, func(t *testing.T) { test(t, memnet.New(0, 0)) }) })
+	t.Run("memory", func(t *testing.T) { synctest.Test(t, func(t *testing.T) { test(t, memnet.New(0, 0)) }) })
 	t.Run("loopback", func(t *testing.T) { test(t, memnet.NewLoopback()) })
 }
 
@@ -185,7 +185,7 @@ func TestEgressGuardStaysOn(t *testing.T) {
 
 func TestDelaysFollowTheSeed(t *testing.T) {
 	measure := func(seed uint64, expedite bool) (delays []time.Duration) {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			n := memnet.New(seed, time.Second)
 			a, b := twoServers(t, n)
 			near, far := connect(t, a.Host, b)
@@ -212,7 +212,7 @@ func TestDelaysFollowTheSeed(t *testing.T) {
 }
 
 func TestOnlyPacketsAreReordered(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const sent = "abcdefghijklmnop"
 		a, b := twoServers(t, memnet.New(1, time.Second))
 		near, far := connect(t, a.Host, b)

@@ -3,13 +3,12 @@ package notify
 import (
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"lattice/test/virtualtime"
 )
 
 func TestTimePassesWhileWaitingForAMutex(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var mu Mutex
 		var holders sync.WaitGroup
 		began := time.Now()

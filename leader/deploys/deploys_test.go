@@ -26,7 +26,6 @@ import (
 	"lattice/internal/table"
 	"lattice/operations"
 	"lattice/test/needs"
-	"lattice/test/virtualtime"
 )
 
 // newRunner returns a Runner for files that fail before they need a cluster. test/clustertest has the others.
@@ -155,10 +154,10 @@ func TestTooManyBytes(t *testing.T) {
 }
 
 func TestUsersTakeTurns(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var all turns
 		var end []func()
-		for _, user := range strings.Split("aaaabbcdefg", "") {
+		for user := range strings.SplitSeq("aaaabbcdefg", "") {
 			ctx, cancel := context.WithCancel(t.Context())
 			end = append(end, cancel)
 			go func() {
@@ -231,7 +230,7 @@ func (s *fillableStore) Write(b table.Batch) error {
 }
 
 func TestEndOfAReleaseIsSavedOnceThereIsRoom(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		store := &fillableStore{}
 		r := newRunnerOn(t, store)
 		ctx := app.WithPrincipal(t.Context(), app.Principal{Name: "ann", Role: app.RoleAdmin})

@@ -14,7 +14,6 @@ import (
 	"lattice/app"
 	"lattice/logs"
 	"lattice/logs/logstest"
-	"lattice/test/virtualtime"
 )
 
 // A restartingBrain sink is a brain that is away for a while, or restarts.
@@ -57,7 +56,7 @@ func (f *restartingBrain) set(store *logs.Store, away bool) {
 }
 
 func TestDebugLogReachesTheBrain(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		d, log := New("cell-1", slog.New(slog.NewTextHandler(io.Discard, nil)))
 		brain := &restartingBrain{store: logstest.Open(t)}
 		ctx, stop := context.WithCancel(t.Context())

@@ -7,11 +7,11 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/app"
 	"lattice/logs/failures"
-	"lattice/test/virtualtime"
 )
 
 var errFull = errors.New("no space left on device")
@@ -40,7 +40,7 @@ func TestWhatKeepsFailing(t *testing.T) {
 		"that has ended a minute later":  {[]time.Duration{h, 15 * s, 15 * s, m + s}, false},
 		"several at a time, each minute": {[]time.Duration{0, 0, m, 0, 0, m, 0, 0, m}, true},
 	} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			tracker, log := failures.Watch(slog.New(slog.NewTextHandler(new(bytes.Buffer), nil)))
 			for _, pause := range c.pauses {
 				log.With("part", "logs").Warn("can't delete old logs", "err", errFull)
@@ -54,7 +54,7 @@ func TestWhatKeepsFailing(t *testing.T) {
 }
 
 func TestOnlyFailuresOfBackgroundWorkCount(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
 		tracker, log := failures.Watch(slog.New(slog.NewTextHandler(&out, nil)))
 		began := time.Now()
@@ -81,7 +81,7 @@ func TestOnlyFailuresOfBackgroundWorkCount(t *testing.T) {
 }
 
 func TestManySingleFailuresHideNoProblem(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		tracker, log := failures.Watch(slog.New(slog.NewTextHandler(new(bytes.Buffer), nil)))
 		for i := range 10 * app.MaxProblems {
 			log.Warn("can't clean up session", "app", fmt.Sprint("app-", i), "err", errFull)

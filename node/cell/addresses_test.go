@@ -50,7 +50,7 @@ func TestPastFormerBrain(t *testing.T) {
 
 func TestLivingBrain(t *testing.T) {
 	urls := func(hosts string) (all []string) {
-		for _, host := range strings.Fields(hosts) {
+		for host := range strings.FieldsSeq(hosts) {
 			all = append(all, "https://"+host)
 		}
 		return all
@@ -72,7 +72,7 @@ func TestLivingBrain(t *testing.T) {
 			living[url] = true
 		}
 
-		for _, host := range strings.Fields(tt.now) {
+		for host := range strings.FieldsSeq(tt.now) {
 			members = append(members, cluster.Member{Meta: cluster.Meta{API: host}})
 		}
 		if got := strings.TrimPrefix(livingBrain(urls(tt.known), living, members), "https://"); got != tt.want {

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"lattice/node/run"
-	"lattice/test/virtualtime"
 )
 
 // A pipeListener hands out in-memory connections, which synctest can follow.
@@ -66,7 +65,7 @@ func TestHTTPDrains(t *testing.T) {
 		{"a long one is cut off", time.Hour, 10 * time.Second, true, "closed requests"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				ln := &pipeListener{make(chan net.Conn), make(chan struct{})}
 				var said strings.Builder
 				srv := &http.Server{ErrorLog: log.New(&said, "", 0), Handler: slow(c.needs)}
@@ -103,7 +102,7 @@ func TestHTTPDrains(t *testing.T) {
 }
 
 func TestHTTPDoesNotWaitForUnusedConnections(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		ln := &pipeListener{make(chan net.Conn), make(chan struct{})}
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan error, 1)

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/node/run"
-	"lattice/test/virtualtime"
 )
 
 // steps notes what happened, in order.
@@ -77,7 +77,7 @@ func TestGroup(t *testing.T) {
 		}, "api", "store: disk full; api: no store", 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				var g run.Group
 				var s steps
 				c.parts(&g, &s)
@@ -103,7 +103,7 @@ func TestGroup(t *testing.T) {
 
 // A part must not see the end before it is its turn.
 func TestPartsOutliveTheirUsers(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var g run.Group
 		alive := true
 		g.Add("store", func(ctx context.Context) error { <-ctx.Done(); alive = false; return nil })

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/app"
@@ -20,7 +21,6 @@ import (
 	"lattice/router/certs"
 	"lattice/store/storetest"
 	"lattice/test/tier"
-	"lattice/test/virtualtime"
 )
 
 func noLeader(context.Context, wire.ACMERequest) (wire.ACMEResponse, error) {
@@ -155,7 +155,7 @@ func TestRoutersAnswerSharedChallenges(t *testing.T) {
 }
 
 func TestExchangeLocks(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := newLeader(t)
 		do := func(router string, op wire.ACMEOperation) bool {
 			resp, err := l.Do(t.Context(), router, wire.ACMERequest{Operation: op, Name: "issue_cert_shop"})

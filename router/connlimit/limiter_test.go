@@ -7,9 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"lattice/test/virtualtime"
 )
 
 func TestFit(t *testing.T) {
@@ -59,7 +58,7 @@ func TestAdmit(t *testing.T) {
 		{"full of a proxy", []string{"proxy", "proxy", "proxy", "proxy"}, nil, a, "refused"},
 		{"full, but not for a proxy", []string{a, a, a, "proxy"}, nil, "proxy", "evicts 2"},
 	} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			l := New(Limits{Total: 4, PerClient: 3})
 			got := "admitted"
 			for i, from := range tt.open {
@@ -80,7 +79,7 @@ func TestAdmit(t *testing.T) {
 }
 
 func TestLimitsHoldAndNothingIsLeft(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := New(Limits{Total: 200, PerClient: 80})
 		var slots []*Slot
 		for range 5000 {

@@ -55,7 +55,7 @@ type AppGroup struct {
 	MemoryMB  int     `json:"memory_mb,omitempty"`
 	DiskMB    int     `json:"disk_mb,omitempty"`
 	CPUs      float64 `json:"cpus,omitempty"` // reserved for each instance
-	Rules     Rules   `json:"rules,omitempty"`
+	Rules     Rules   `json:"rules,omitzero"`
 }
 
 // Rules are app.PlacementRules with tags for YAML.

@@ -9,19 +9,19 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/app"
 	"lattice/app/wire"
 	"lattice/scheduler"
 	"lattice/store"
-	"lattice/test/virtualtime"
 )
 
 // The locations of volumes survive a restart of the brain. Reports of cells are trusted for
 // volumes that the store doesn't know.
 func TestVolumesPersist(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "brain.db")
 		open := func() *store.Store {
 			st, err := store.Open(path)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/app"
@@ -11,7 +12,6 @@ import (
 	"lattice/scheduler"
 	"lattice/scheduler/volumes"
 	"lattice/store/storetest"
-	"lattice/test/virtualtime"
 )
 
 // A settingsTest is a scheduler with the cell a, and the app web with one volume.
@@ -23,7 +23,7 @@ type settingsTest struct {
 
 // withCell runs a test in a bubble, with the cell but no app yet.
 func withCell(t *testing.T, test func(settingsTest)) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := settingsTest{Scheduler: start(t, storetest.Open(t), newFakeMembers(aliveCell("a", 1<<20)), time.Minute), t: t}
 		time.Sleep(2 * time.Minute)
 		test(s)

@@ -172,8 +172,7 @@ func (s *Sender) post(ctx context.Context, t app.Task) error {
 
 	resp, err := client.Do(req)
 	if err != nil {
-		var about *url.Error
-		if errors.As(err, &about) {
+		if about, ok := errors.AsType[*url.Error](err); ok {
 			err = about.Err
 		}
 		return err

@@ -245,7 +245,7 @@ func (c *forkableShop) testNames() {
 	must(0, c.update("web.shop", func(a *app.App) { a.Clients = []string{"client"} }))(t)
 	time.Sleep(time.Minute)
 
-	for _, name := range strings.Fields("fork app volume secret variable image client") {
+	for name := range strings.FieldsSeq("fork app volume secret variable image client") {
 		c.expectError(onlyError(c.CreateFork(ctx, "shop", app.ForkRequest{Name: name})), name+" already exists")
 	}
 	addUser(t, c.Cluster, "editor", "user")

@@ -150,7 +150,7 @@ func (a *apiTour) tasks() {
 
 func (a *apiTour) readEverything() {
 	viewer := addUser(a.t, a.c, "viewer") // whose responses are redacted
-	for _, path := range strings.Fields(`/ping /openapi.yaml /info /apps /apps/web /apps/web/revisions /apps/web/settings
+	for path := range strings.FieldsSeq(`/ping /openapi.yaml /info /apps /apps/web /apps/web/revisions /apps/web/settings
 		/routes /tasks /tasks/job /builds
 		/schedules /schedules/yearly /images /images/allowed /registries /volumes /secrets /services /log-drains /session /cells /rebalance
 		/strays /projects /project-summaries /hosts /named-tokens /domains /features /doctor /problems
@@ -164,7 +164,7 @@ func (a *apiTour) readEverything() {
 		a.as(viewer, 0, "GET "+path)
 	}
 
-	for _, path := range strings.Fields(`/services/db /settings /users /ssh-keys /tokens /support /store /debug-logs?follow=true
+	for path := range strings.FieldsSeq(`/services/db /settings /users /ssh-keys /tokens /support /store /debug-logs?follow=true
 		/debug/pprof/heap?gc=1 /debug/pprof/allocs?seconds=1`) {
 		a.do("GET " + path)
 	}
@@ -396,7 +396,7 @@ func (a *apiTour) useAlerts() {
 }
 
 func (a *apiTour) cleanUp() {
-	for _, path := range strings.Fields(`/apps/db.shop?volumes=true /tasks/job /schedules/yearly /log-drains/out /registries/registry.invalid
+	for path := range strings.FieldsSeq(`/apps/db.shop?volumes=true /tasks/job /schedules/yearly /log-drains/out /registries/registry.invalid
 		/domains/example.com /ssh-keys/laptop`) {
 		a.do("DELETE " + path)
 	}

@@ -28,9 +28,9 @@ func TestListsOfOneProject(t *testing.T) {
 	}
 	length := func(body string) int { return len(decoded[[]json.RawMessage](t, []byte(body))) }
 
-	lists := strings.Fields(`/apps /secrets /services /project-summaries /alerts /repositories /variables /volumes /kept-data
+	lists := strings.FieldsSeq(`/apps /secrets /services /project-summaries /alerts /repositories /variables /volumes /kept-data
 		/volume-backups /deploys`)
-	for _, path := range lists {
+	for path := range lists {
 		own, ofFork := get(v.admin, path+"?project=zebra"), get(v.admin, path+"?project=copy-zebra")
 		if all := get(v.owner, path); length(own) == 0 || length(own)+length(ofFork) != length(all) {
 			t.Errorf("%s: the project has %s\nand its fork %s\nbut both have %s", path, own, ofFork, all)

@@ -119,7 +119,7 @@ func testViewersSeeNoCommands(t *testing.T) {
 
 	viewer, editor := addUser(t, c, "viewer", "shop"), addUser(t, c, "editor", "shop")
 	const paths = "apps apps/cache.shop apps/cache.shop/revisions apps/cache.shop/settings apps/cache.shop/explanation events"
-	for _, path := range strings.Fields(paths) {
+	for path := range strings.FieldsSeq(paths) {
 		if status, text := viewer.request(t, c, "GET "+api.Prefix+"/"+path); status != http.StatusOK || strings.Contains(text, "marker") {
 			t.Errorf("%s gives a viewer %d %s", path, status, text)
 		}

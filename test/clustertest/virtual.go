@@ -11,11 +11,11 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/internal/backoff"
 	"lattice/internal/memnet"
-	"lattice/test/virtualtime"
 )
 
 const (
@@ -44,7 +44,7 @@ func Virtual(t *testing.T, test func(*testing.T)) {
 // called. The clock starts at the real time, which files carry, and only moves while all goroutines wait for channels,
 // timers or Net. So test must not keep real sockets or processes open, or call t.Run.
 func VirtualWithSeed(t *testing.T, seed uint64, test func(*testing.T)) {
-	defer beginInVirtualTime()()
+	defer virtualSlots.take()()
 
 	var moved atomic.Bool
 	defer watchClock(t.Name(), &moved)()
@@ -56,7 +56,7 @@ func VirtualWithSeed(t *testing.T, seed uint64, test func(*testing.T)) {
 
 	now := time.Now()
 	var skipped bool
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		defer func() { skipped = t.Skipped() }()
 		pprof.SetGoroutineLabels(pprof.WithLabels(t.Context(), pprof.Labels("test", t.Name())))
 		time.Sleep(time.Until(now))

@@ -42,7 +42,7 @@ func worldOf(t testing.TB) *world {
 	if w, ok := worlds.Load(t); ok {
 		return w.(*world)
 	}
-	t.Cleanup(beginInRealTime())
+	t.Cleanup(realSlots.take())
 	return newWorld(t, memnet.NewLoopback())
 }
 

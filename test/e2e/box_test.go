@@ -44,7 +44,7 @@ func boxImage(t *testing.T) v1.Image {
 	}
 
 	put(tar.Header{Name: "bin/busybox", Typeflag: tar.TypeReg, Mode: 0o755}, busybox)
-	for _, p := range strings.Fields(boxPrograms) {
+	for p := range strings.FieldsSeq(boxPrograms) {
 		put(tar.Header{Name: "bin/" + p, Typeflag: tar.TypeSymlink, Linkname: "busybox", Mode: 0o777}, nil)
 	}
 

@@ -126,7 +126,7 @@ func (s standIn) image(t *testing.T, layer v1.Layer) v1.Image {
 		cfg.Config.Cmd = []string{s.cmd}
 	}
 
-	for _, port := range strings.Fields(s.ports) {
+	for port := range strings.FieldsSeq(s.ports) {
 		cfg.Config.ExposedPorts[port] = struct{}{}
 	}
 	if s.volume != "" {
@@ -168,7 +168,7 @@ func standInLayer(t *testing.T) v1.Layer {
 		put(tar.Header{Name: to, Typeflag: tar.TypeReg, Mode: 0o755}, content)
 	}
 
-	for _, p := range strings.Fields(boxPrograms + " chown ip stat find date") {
+	for p := range strings.FieldsSeq(boxPrograms + " chown ip stat find date") {
 		put(tar.Header{Name: "bin/" + p, Typeflag: tar.TypeSymlink, Linkname: "busybox", Mode: 0o777}, nil)
 	}
 

@@ -101,7 +101,7 @@ func printed(out string, want []string) (missing string) {
 	lines := strings.Split(out, "\n")
 	for _, w := range want {
 		var parts []string
-		for _, p := range strings.Split(strings.Join(strings.Fields(w), " "), "…") {
+		for p := range strings.SplitSeq(strings.Join(strings.Fields(w), " "), "…") {
 			parts = append(parts, regexp.QuoteMeta(p))
 		}
 

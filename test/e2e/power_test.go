@@ -295,7 +295,7 @@ func (h *host) killProcesses() int {
 	}
 
 	killed := 0
-	for _, text := range strings.Fields(string(list)) {
+	for text := range strings.FieldsSeq(string(list)) {
 		if pid, _ := strconv.Atoi(text); pid > 0 && pid != os.Getpid() { // one of our threads may be in the namespace
 			syscall.Kill(pid, syscall.SIGKILL)
 			killed++

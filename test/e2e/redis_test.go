@@ -66,7 +66,7 @@ func redisImage(t *testing.T) v1.Image {
 	}
 
 	put(tar.Header{Name: "bin/sh", Typeflag: tar.TypeSymlink, Linkname: "dash", Mode: 0o777}, nil) // busybox prefers its own setpriv
-	for _, p := range strings.Fields("id find chown ls cat stat") {
+	for p := range strings.FieldsSeq("id find chown ls cat stat") {
 		put(tar.Header{Name: "bin/" + p, Typeflag: tar.TypeSymlink, Linkname: "busybox", Mode: 0o777}, nil)
 	}
 

@@ -85,7 +85,7 @@ func databaseImage(server, tools string) (v1.Image, error) {
 
 	h := hostImage{programs: []string{server}, user: strings.TrimSuffix(name, "-server")}
 	h.config = v1.Config{Entrypoint: []string{entrypoint}, Cmd: []string{name}, Env: []string{"PATH=/usr/bin:/bin:" + bin}}
-	for _, tool := range strings.Fields(tools) {
+	for tool := range strings.FieldsSeq(tools) {
 		h.programs = append(h.programs, "/usr/bin/"+tool)
 	}
 
@@ -114,10 +114,10 @@ func (h *hostImage) serve(script, port, volume string, env ...string) {
 }
 
 func (h *hostImage) addPostgres(bin, major string) {
-	for _, name := range strings.Fields("initdb psql pg_isready pg_dump pg_dumpall pg_restore pg_basebackup pg_waldump") {
+	for name := range strings.FieldsSeq("initdb psql pg_isready pg_dump pg_dumpall pg_restore pg_basebackup pg_waldump") {
 		h.programs = append(h.programs, bin+name)
 	}
-	for _, name := range strings.Fields("plpgsql dict_snowball libpqwalreceiver pgoutput unaccent") {
+	for name := range strings.FieldsSeq("plpgsql dict_snowball libpqwalreceiver pgoutput unaccent") {
 		h.programs = append(h.programs, bin+"../lib/"+name+".so")
 	}
 
@@ -126,7 +126,7 @@ func (h *hostImage) addPostgres(bin, major string) {
 	h.trees = []string{"/usr/share/postgresql/" + major, "/usr/share/zoneinfo/UTC"}
 	if !strings.HasPrefix(bin, "/usr/") { // from conda-forge
 		h.trees, _ = filepath.Glob(bin + "../share/*.*")
-		for _, dir := range strings.Fields("extension timezonesets tsearch_data zoneinfo/UTC") {
+		for dir := range strings.FieldsSeq("extension timezonesets tsearch_data zoneinfo/UTC") {
 			h.trees = append(h.trees, bin+"../share/"+dir)
 		}
 	}

@@ -40,7 +40,7 @@ func FlaskImage() (v1.Image, error) {
 	library := "/usr/lib/" + filepath.Base(python)
 	modules, _ := filepath.Glob(library + "/lib-dynload/*.so")
 	trees := []string{library}
-	for _, name := range strings.Fields("click flask gunicorn itsdangerous jinja2 markupsafe psycopg2 werkzeug") {
+	for name := range strings.FieldsSeq("click flask gunicorn itsdangerous jinja2 markupsafe psycopg2 werkzeug") {
 		trees = append(trees, packages+name)
 	}
 	trees = append(trees, existing(packages+"blinker", packages+"packaging", packages+"pkg_resources", packages+"werkzeug-*")...)

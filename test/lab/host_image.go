@@ -114,7 +114,7 @@ func (h hostImage) write(w *tar.Writer) error {
 		errs = append(errs, err)
 		put(tar.Header{Name: filepath.Clean(file)[1:], Mode: 0o755}, content)
 	}
-	for _, name := range strings.Fields(applets) {
+	for name := range strings.FieldsSeq(applets) {
 		put(tar.Header{Name: "bin/" + name, Typeflag: tar.TypeSymlink, Linkname: "busybox", Mode: 0o777}, nil)
 	}
 	for name, script := range h.scripts {

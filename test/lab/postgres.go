@@ -54,7 +54,7 @@ func PostgresImage() (v1.Image, error) {
 
 	bin := filepath.Dir(slices.Max(servers))
 	programs := []string{bin + "/../lib/plpgsql.so", bin + "/../lib/dict_snowball.so"}
-	for _, name := range strings.Fields("postgres initdb psql pg_isready pgbench") {
+	for name := range strings.FieldsSeq("postgres initdb psql pg_isready pgbench") {
 		programs = append(programs, filepath.Join(bin, name))
 	}
 

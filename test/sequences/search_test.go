@@ -49,7 +49,7 @@ func parseSequence(text string) (s sequence, err error) {
 		}
 	}
 
-	for _, word := range strings.Fields(steps) {
+	for word := range strings.FieldsSeq(steps) {
 		name, variant, _ := strings.Cut(word, "/")
 		if name == "" || !slices.Contains(operationNamed(name).steps(), step{name, variant}) {
 			return s, fmt.Errorf("%q is no step: see operations_test.go", word)

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/app"
-	"lattice/test/virtualtime"
 )
 
 func TestHealthState(t *testing.T) {
@@ -114,7 +114,7 @@ func TestVerdicts(t *testing.T) {
 			"starting/ unhealthy/at-work unhealthy/ready-timeout", 21 * time.Minute,
 		},
 	} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 			defer cancel()
 

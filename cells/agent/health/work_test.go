@@ -2,10 +2,10 @@ package health
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/app"
-	"lattice/test/virtualtime"
 )
 
 // Each case is an instance that never becomes healthy.
@@ -35,7 +35,7 @@ func TestAStartGetsMoreTimeWhileItIsAtWork(t *testing.T) {
 			func(age time.Duration, _ int) Sample { return Sample{DiskBytes: int64(min(age, 3*minute))} }, false, 4 * minute,
 		},
 	} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			a := &app.App{Spec: app.Spec{ImageVolumes: []string{"/data"}, Check: app.Check{Type: app.CheckPort}}}
 			if c.noticed {
 				a.Check.Type = app.CheckHTTP

@@ -8,13 +8,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"golang.org/x/sys/unix"
 
 	"lattice/cells/volumes/btrfs"
 	"lattice/internal/diskspace"
 	"lattice/test/needs"
-	"lattice/test/virtualtime"
 )
 
 func must(t *testing.T, err error) {
@@ -129,7 +129,7 @@ func TestAwaitDetachedWaitsForAProcessInVirtualTime(t *testing.T) {
 	defer func() { must(t, holder.Wait()) }()
 	must(t, btrfs.Unmount(dir))
 
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		must(t, btrfs.AwaitDetached(image))
 	})
 }

@@ -2,16 +2,16 @@ package firewall
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/internal/notify"
-	"lattice/test/virtualtime"
 )
 
 func TestKeeperWaitsForTheEndOfAReload(t *testing.T) {
 	const step = 30 * time.Millisecond
 	for _, reload := range []time.Duration{0, 25 * step, time.Minute} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			changed := notify.NewSignal()
 			for at := step; at <= reload; at += step {
 				defer time.AfterFunc(at, changed.Notify).Stop()

@@ -26,7 +26,7 @@ func dirWith(t *testing.T, names, member string) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "brain")
 	err := os.Mkdir(dir, 0o700)
-	for _, name := range strings.Fields(names) {
+	for name := range strings.FieldsSeq(names) {
 		err = errors.Join(err, os.WriteFile(filepath.Join(dir, name), []byte(member), 0o600))
 	}
 	if err != nil {

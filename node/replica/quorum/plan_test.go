@@ -25,7 +25,7 @@ func entryAt(name string) api.BrainEntry {
 
 // peers parses "A b C! d?": capitals vote, ! doesn't respond, and ? hasn't started.
 func peers(text string) (all []etcd.Peer) {
-	for _, word := range strings.Fields(text) {
+	for word := range strings.FieldsSeq(text) {
 		name := strings.ToLower(word[:1])
 		all = append(all, etcd.Peer{
 			Name: name, Address: entryAt(name).Peer, Learner: name == word[:1], Started: word[1:] != "?", Problem: word[1:],

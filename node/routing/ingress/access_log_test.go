@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/app"
@@ -12,7 +13,6 @@ import (
 	"lattice/logs"
 	"lattice/logs/logstest"
 	"lattice/router"
-	"lattice/test/virtualtime"
 )
 
 func access(name string, at time.Time) *router.AccessEntry {
@@ -48,7 +48,7 @@ func FuzzAccessLinesAreRead(f *testing.F) {
 }
 
 func TestAccessLog(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		store := logstest.Open(t)
 		l := newAccessLog(unqueued{store}, appendAccessText)
 		ctx, stop := context.WithCancel(t.Context())

@@ -139,7 +139,7 @@ func freeAddr() (string, error) {
 func family(pid int) []int {
 	list, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", pid, pid))
 	pids := []int{pid}
-	for _, f := range strings.Fields(string(list)) {
+	for f := range strings.FieldsSeq(string(list)) {
 		if p, err := strconv.Atoi(f); err == nil {
 			pids = append(pids, p)
 		}

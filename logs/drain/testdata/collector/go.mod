@@ -1,6 +1,6 @@
 module collector
 
-go 1.25.0
+go 1.27.5
 
 require (
 	github.com/open-telemetry/opentelemetry-collector-contrib/receiver/lokireceiver v0.146.0
