@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"runtime"
 	"slices"
@@ -127,6 +128,24 @@ func TestServeRejectsHugeHeaders(t *testing.T) {
 	if res, err := http.ReadResponse(bufio.NewReader(c), nil); err != nil || res.StatusCode != 431 {
 		t.Errorf("got %v, %v; want 431", res, err)
 	}
+}
+
+func TestOnlyTheSizeOfHeadersIsLimited(t *testing.T) {
+	onBothDataPaths(t, func(t *testing.T) {
+		const values = 2 * http.DefaultMaxHeaderValueCount
+		instance := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+			io.WriteString(w, strings.Join(req.Header.Values("X"), ""))
+		}))
+		instance.Config.MaxHeaderValueCount = 2 * values
+		instance.Start()
+		defer instance.Close()
+
+		_, client := startRouter(t, tableFor("web", addr(instance)))
+		res, body := get(t, client, "http://web.lab/", slices.Repeat([]string{"X", "x"}, values)...)
+		if res.StatusCode != http.StatusOK || len(body) != values {
+			t.Errorf("got status %d and %d bytes, want 200 and %d", res.StatusCode, len(body), values)
+		}
+	})
 }
 
 func TestUnfinishedLargeHeadersDisplaceOlderOnes(t *testing.T) {

@@ -120,5 +120,8 @@ func (s *Server) newHTTPServer(baseCtx context.Context) *http.Server {
 		BaseContext:       func(net.Listener) context.Context { return baseCtx },
 		ConnContext:       s.connContext,
 		ConnState:         s.connState,
+
+		// Only the size of the headers is limited, as in package http1.
+		MaxHeaderValueCount: router.MaxHeaderSize,
 	}
 }
