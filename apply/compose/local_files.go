@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/compose-spec/compose-go/v2/interpolation"
@@ -18,9 +19,12 @@ import (
 // so their paths are picked up during interpolation. Interpolation doesn't reveal which file contains a path, so each
 // path is tried in the directories of all files so far. Extra files may be recorded, but no file is missed.
 type loadedFiles struct {
-	dirs    []string // where relative paths may start
-	envDirs []string // further directories for env_file, which nested includes resolve from the current directory
-	files   []manifest.LocalFile
+	dirs  []string // where relative paths may start
+	files []manifest.LocalFile
+
+	// missingDepth is how far a project_directory that doesn't exist may lie below one of dirs. The loader resolves paths from there all
+	// the same, so that this many ".." of a path may only lead back to dirs.
+	missingDepth int
 
 	// variables are the env files that an include names, directly or through project_directory. The files need not
 	// exist.
@@ -51,34 +55,39 @@ func (l *loadedFiles) watch(reader *safefs.Reader, casts map[tree.Path]interpola
 }
 
 func (l *loadedFiles) include(path string) {
-	l.add(existing(l.dirs, path), "read as an included file")
-	l.addDirectory(filepath.Dir(path))
+	l.add(existing(l.candidates(path)), "read as an included file")
+	l.addDirectories(existing(l.candidates(filepath.Dir(path))))
 }
 
 func (l *loadedFiles) projectDirectory(path string) {
-	l.variables = appendNew(l.variables, candidates(slices.Concat(l.dirs, l.envDirs), filepath.Join(path, ".env"))...)
-	l.addDirectory(path)
+	dirs := l.candidates(path)
+	l.variables = appendNew(l.variables, join(dirs, ".env")...)
+	l.addDirectories(existing(dirs))
+
+	deepest := 0
+	for _, dir := range dirs {
+		parent, depth := nearestExisting(dir)
+		l.dirs = appendNew(l.dirs, parent)
+		deepest = max(deepest, depth)
+	}
+	l.missingDepth += deepest
 }
 
-func (l *loadedFiles) addDirectory(path string) {
-	found := existing(l.dirs, path)
-	l.add(existing(found, ".env"), "read for the variables of an included file")
-	l.dirs = appendNew(l.dirs, found...)
-	if dir, err := filepath.Abs(path); err == nil {
-		l.envDirs = appendNew(l.envDirs, dir)
-	}
+func (l *loadedFiles) addDirectories(dirs []string) {
+	l.add(existing(join(dirs, ".env")), "read for the variables of an included file")
+	l.dirs = appendNew(l.dirs, dirs...)
 }
 
 func (l *loadedFiles) envFile(path string) {
 	if path != os.DevNull {
-		l.variables = appendNew(l.variables, candidates(slices.Concat(l.dirs, l.envDirs), path)...)
-		l.add(existing(slices.Concat(l.dirs, l.envDirs), path), "read for the variables of an included file")
+		l.variables = appendNew(l.variables, l.candidates(path)...)
+		l.add(existing(l.candidates(path)), "read for the variables of an included file")
 	}
 }
 
 func (l *loadedFiles) extends(path string) {
-	l.add(existing(l.dirs, path), "read for a service that extends it")
-	l.dirs = appendNew(l.dirs, existing(l.dirs, filepath.Dir(path))...)
+	l.add(existing(l.candidates(path)), "read for a service that extends it")
+	l.dirs = appendNew(l.dirs, existing(l.candidates(filepath.Dir(path)))...)
 }
 
 func (l *loadedFiles) add(paths []string, use string) {
@@ -106,23 +115,50 @@ func (l *loadedFiles) verify(reader *safefs.Reader, start time.Time) error {
 	return nil
 }
 
-// candidates returns the results of resolving a path against each of dirs.
-func candidates(dirs []string, path string) (all []string) {
+// candidates returns everything that the loader may resolve path to.
+func (l *loadedFiles) candidates(path string) []string {
 	if filepath.IsAbs(path) {
 		return []string{path}
 	}
+
+	path = filepath.Clean(path)
+	all := join(l.dirs, path)
+	for range l.missingDepth {
+		first, rest, _ := strings.Cut(path, string(filepath.Separator))
+		if first != ".." {
+			break
+		}
+		path = rest
+		all = appendNew(all, join(l.dirs, path)...)
+	}
+	return all
+}
+
+// join returns the results of resolving a relative path against each of dirs.
+func join(dirs []string, path string) (all []string) {
 	for _, dir := range dirs {
 		all = appendNew(all, filepath.Join(dir, path))
 	}
 	return all
 }
 
-// existing returns the candidates that exist.
-func existing(dirs []string, path string) []string {
-	return slices.DeleteFunc(candidates(dirs, path), func(full string) bool {
-		_, err := safefs.Inspect(full)
-		return err != nil
-	})
+// existing returns the paths that exist.
+func existing(paths []string) []string {
+	return slices.DeleteFunc(slices.Clone(paths), isMissing)
+}
+
+func isMissing(path string) bool {
+	_, err := safefs.Inspect(path)
+	return err != nil
+}
+
+// nearestExisting returns dir or its nearest parent that exists, and how many levels dir lies below that.
+func nearestExisting(dir string) (parent string, depth int) {
+	for isMissing(dir) && dir != filepath.Dir(dir) {
+		dir = filepath.Dir(dir)
+		depth++
+	}
+	return dir, depth
 }
 
 func appendNew(list []string, more ...string) []string {

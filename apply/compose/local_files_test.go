@@ -23,6 +23,9 @@ func TestFilesOutsideOfTheProject(t *testing.T) {
 		"other/compose.yaml": "services: {db: {image: x}}", "other/.env": "A=marker", "base/base.yaml": "services: {base: {image: x}}",
 		"shop/own": "A=1", "shop/dir/Dockerfile": "FROM x", "shop/inner.yaml": "services: {db: {image: x}}",
 		"shop/sub/nested.yaml": "include: [../../other/compose.yaml]",
+		"shop/sub/env.yaml":    "include: [{path: ../inner.yaml, env_file: ../../home/vars}]",
+		"shop/deep.yaml":       "include: [{path: ../../inner.yaml, env_file: ../../../home/vars}]",
+		"shop/deeper.yaml":     "include: [{path: ../deep.yaml, project_directory: b}]",
 		"shop/sub/chain.yaml":  "services: {base: {extends: {file: ../../base/base.yaml, service: base}}}",
 	} {
 		path := filepath.Join(top, name)
@@ -59,6 +62,11 @@ func TestFilesOutsideOfTheProject(t *testing.T) {
 		web(`extends: {file: sub/chain.yaml, service: base}`):                            "base/base.yaml",
 
 		"include: [sub/nested.yaml]": "other/.env other/compose.yaml",
+		"include: [sub/env.yaml]":    "home/vars",
+
+		// These project directories don't exist.
+		"include: [{path: deep.yaml, project_directory: a/b}]": "home/vars",
+		"include: [{path: deeper.yaml, project_directory: a}]": "home/vars",
 
 		"include: [{path: [inner.yaml], env_file: [../home/vars]}]":                                                         "home/vars",
 		"include: [{path: inner.yaml, project_directory: ../other}]":                                                        "other/.env",

@@ -73,7 +73,11 @@ func (l *projectLoader) restoreWatchPaths(project *types.Project) {
 			dir, name := filepath.Split(rule.Path)
 			index, err := strconv.Atoi(strings.TrimPrefix(filepath.Ext(name), "."))
 			if err == nil && strings.HasPrefix(name, hiddenWatchPath) && index >= 0 && index < len(l.watchPaths) {
-				s.Develop.Watch[i].Path = candidates([]string{dir}, paths.ExpandUser(l.watchPaths[index]))[0]
+				path := paths.ExpandUser(l.watchPaths[index])
+				if !filepath.IsAbs(path) {
+					path = filepath.Join(dir, path)
+				}
+				s.Develop.Watch[i].Path = path
 			}
 		}
 	}
