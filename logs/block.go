@@ -122,6 +122,7 @@ func readHeader(r io.ReaderAt, offset, size int64) (header, []checkpoint, error)
 // zstd, but compressing takes a third of the time.
 func compress(dst, src []byte) []byte {
 	dst = slices.Grow(dst, s2.MaxEncodedLen(len(src)))
+	//lint:ignore SA1019 S2 is the format of our files, and older versions can't read its successor.
 	return dst[:len(dst)+len(s2.Encode(dst[len(dst):cap(dst)], src))]
 }
 

@@ -12,7 +12,7 @@ COLD_LIBRARIES := github.com/moby/buildkit github.com/containerd/containerd/api 
   github.com/redis github.com/quic-go github.com/prometheus github.com/!proton!mail github.com/cloudflare github.com/felixge \
   github.com/minio/minio-go github.com/tinylib github.com/goccy github.com/fxamacker github.com/pelletier github.com/caddyserver
 
-# The libraries are matched by their directories in the module cache. Go 1.26 compiles a pattern of import paths again for each
+# The libraries are matched by their directories in the module cache. Go 1.27 compiles a pattern of import paths again for each
 # package, which adds 20 seconds of CPU time to `go test ./...`. Patterns of directories must be relative, so these climb to the root.
 ANY_DIRECTORY := ../../../../../../../../../../../../../../../../...
 COMMON_FLAGS += -gcflags=all=-dwarf=false $(foreach l,$(COLD_LIBRARIES),'-gcflags=$(ANY_DIRECTORY)/$(l)...=-dwarf=false -l')

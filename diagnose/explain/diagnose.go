@@ -66,11 +66,11 @@ func (ac appContext) diagnose() (well bool, verdict string, next []Suggestion) {
 			[]Suggestion{{ac.command("volumes"), "shows the state of all volumes"}}
 	case r != nil && r.State == app.RolloutFailed:
 		return false, fmt.Sprintf("all instances are running revision %d; the update to revision %d failed: %s",
-				a.Revision, r.To, a.FailureText()), []Suggestion{
-				{ac.command("app revisions %s", a.Name), "shows what changed"},
-				{ac.command("logs %s -n 200 --no-follow", a.Name), "shows the output of the new instances"},
-				{ac.command("update %s …", a.Name), "tries again, with the problem fixed"},
-			}
+			a.Revision, r.To, a.FailureText()), []Suggestion{
+			{ac.command("app revisions %s", a.Name), "shows what changed"},
+			{ac.command("logs %s -n 200 --no-follow", a.Name), "shows the output of the new instances"},
+			{ac.command("update %s …", a.Name), "tries again, with the problem fixed"},
+		}
 	case in.Crashes > 0:
 		return true, fmt.Sprintf("instance %d is running, but crashed %s before; last time: %s", in.Index, times(in.Crashes), in.Reason),
 			[]Suggestion{{ac.command("logs %s -i %d -n 200 --no-follow", a.Name, in.Index), "shows its output"}}

@@ -233,6 +233,7 @@ func (s *Store) createWALKey(ctx context.Context) ([]walKey, error) {
 		return nil, s.errWALKeyMissing()
 	}
 
+	//lint:ignore SA1019 A quantum computer would need the recipient, which is stored nowhere, and Debian's age can't read hybrid keys.
 	identity, err := age.GenerateX25519Identity()
 	if err != nil {
 		return nil, err

@@ -136,6 +136,7 @@ func TestDamagedAndPlantedWALIsRefused(t *testing.T) {
 
 	flipped := slices.Clone(intact)
 	flipped[len(flipped)-100]++
+	//lint:ignore SA1019 WAL has this kind of key; see createWALKey.
 	strangers := boundKey{[]*age.X25519Identity{must(age.GenerateX25519Identity())(t)}, "wal/shop/db/h/a.age"}
 
 	for name, content := range map[string][]byte{
