@@ -41,12 +41,12 @@ docs: ## write the reference of the commands to docs/reference/commands, and api
 
 # The bundles are committed, so that building Lattice doesn't need npm.
 .PHONY: web-libraries
-web-libraries: ## bundle the dashboard's icons and editor, as web/libraries lists them
+web-libraries: ## bundle the dashboard's libraries, as web/libraries lists them
 	@mkdir -p build/web-libraries && cp web/libraries/* build/web-libraries
 	cd build/web-libraries && npm install --silent --ignore-scripts --no-package-lock && \
 	  npx esbuild *.js --bundle --minify --format=esm --legal-comments=none --outdir=../../web/static/assets/vendor
-	cp build/web-libraries/node_modules/lucide/LICENSE web/static/assets/vendor/lucide-LICENSE
-	cp build/web-libraries/node_modules/diff/LICENSE web/static/assets/vendor/diff-LICENSE
+	for name in diff htm lucide preact; do \
+	  cp build/web-libraries/node_modules/$$name/LICENSE web/static/assets/vendor/$$name-LICENSE || exit; done
 	cd build/web-libraries/node_modules && tail -n +1 @codemirror/*/LICENSE @lezer/*/LICENSE @marijn/*/LICENSE \
 	  crelt/LICENSE style-mod/LICENSE w3c-keyname/LICENSE >../../../web/static/assets/vendor/codemirror-LICENSE
 

@@ -1,7 +1,8 @@
 // The libraries in web/static/assets/vendor. Only Preact's hooks have types, because the API's values pass through them.
 
 declare module '*/vendor/htm-preact.js' {
-  export function html(strings: readonly string[], ...values: unknown[]): any;
+  export function htm(strings: readonly string[], ...values: unknown[]): any;
+  export function h(type: unknown, props: unknown, ...children: unknown[]): any;
   export function render(element: unknown, parent: Element): void;
   // An empty object says nothing about the fields to come. Give such a state a type if it holds values of the API.
   export function useState<T extends object>(initial: keyof T extends never ? T : never): [any, (next: any) => void];

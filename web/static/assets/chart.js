@@ -186,7 +186,10 @@ export function Chart({ title, now, history, series, format, max }) {
       data(),
       el,
     );
-    const size = new ResizeObserver(() => plot.current?.setSize({ width: el.clientWidth, height: el.clientHeight }));
+    const size = new ResizeObserver(() => {
+      // Preact only cleans up after the next paint, so this is also called when the chart is removed.
+      if (el.isConnected) plot.current?.setSize({ width: el.clientWidth, height: el.clientHeight });
+    });
     size.observe(el);
     return () => {
       size.disconnect();
