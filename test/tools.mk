@@ -15,8 +15,8 @@ LONG_TEST_PACKAGES := $(VAGRANT_PACKAGES) debootstrap systemd-container nginx-li
 # accessibility checker, Prettier and TypeScript from npm, a Debian with systemd, receivers for logs, an S3 server, database drivers,
 # and an older lattice to upgrade from. None of them is distributed with lattice.
 CACHE     := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/lattice-test
-LIFECYCLE := $(CACHE)/lifecycle-0.21.18
-AXE       := $(CACHE)/axe-4.14.1
+LIFECYCLE := $(CACHE)/lifecycle-0.20.3
+AXE       := $(CACHE)/axe-4.14.2
 PRETTIER  := $(CACHE)/prettier-3.10.3
 TYPES     := $(CACHE)/typescript-$(firstword $(shell cksum web/types/package-lock.json))
 MACHINE   := $(CACHE)/machine-bookworm-3
@@ -37,7 +37,7 @@ $(LIFECYCLE):
 	  -ldflags "-s -w -X github.com/buildpacks/lifecycle/cmd.Version=0.21.18" -o $@.new/ ./cmd/lifecycle ./cmd/launcher
 	@mv $@.new $@
 
-$(AXE): PACKAGE = axe-core@4.14.1
+$(AXE): PACKAGE = axe-core@4.14.2
 $(PRETTIER): PACKAGE = prettier@3.10.3
 $(AXE) $(PRETTIER):
 	@command -v npm >/dev/null || tool/apt-install npm
