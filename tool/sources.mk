@@ -24,7 +24,7 @@ lint-types: $(TYPES)
 	@node $(TYPES)/node_modules/.bin/openapi-typescript api/openapi.yaml --output build/types/openapi.d.ts \
 	  --root-types --root-types-no-schema-prefix --root-types-keep-casing --default-non-nullable=false >/dev/null
 	@echo 'export as namespace API;' >>build/types/openapi.d.ts
-	@node $(TYPES)/node_modules/.bin/tsc --project web/types
+	@node $(TYPES)/node_modules/typescript-7/bin/tsc --project web/types
 lint-style:
 	@$(GO) test -count=1 -vet=off -run '^Test(Style|LinesFitOnAScreen)$$' ./test
 lint-vet:

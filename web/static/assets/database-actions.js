@@ -110,7 +110,7 @@ function changeVersion(
   const steps = [];
   let result;
 
-  return new Promise((begun, refused) => {
+  return new Promise((/** @type {(value?: void) => void} */ begun, refused) => {
     const receive = (values) => {
       steps.push(...values.flatMap((value) => value.step ?? value.output_line ?? []));
       result = values.at(-1).result;

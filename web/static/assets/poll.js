@@ -1,6 +1,7 @@
 // Repeated requests. A tab that nobody sees makes none.
 
 // whenVisible resolves as soon as the tab can be seen, or signal aborts.
+/** @returns {Promise<void>} */
 export function whenVisible(signal) {
   return new Promise((resolve) => {
     const check = () => {

@@ -48,7 +48,11 @@ function changeOf(f, before) {
   return change;
 }
 
-/** @param {string} project @param {object[]} variables @param {API.ForkSettingsChange} change */
+/**
+ * @param {string} project
+ * @param {{ name: string, value?: string }[]} variables
+ * @param {API.ForkSettingsChange} change
+ */
 function commandOf(project, variables, { unset, scrub, skip, allow, rehearse }) {
   const scripts = scrub?.map((c) => `${c.app}=${scriptOf(c)}`);
   const parts = [
