@@ -37,17 +37,18 @@ $(LIFECYCLE):
 	  -ldflags "-s -w -X github.com/buildpacks/lifecycle/cmd.Version=0.21.18" -o $@.new/ ./cmd/lifecycle ./cmd/launcher
 	@mv $@.new $@
 
-$(AXE): PACKAGE = axe-core@4.14.2
-$(PRETTIER): PACKAGE = prettier@3.10.3
-$(AXE) $(PRETTIER):
-	@command -v npm >/dev/null || tool/apt-install npm
-	@rm -rf $@.new && mkdir -p $@.new
-	@cd $@.new && tar xzf "$$(npm pack --silent $(PACKAGE))"
-	@mv $@.new $@
+unpack-from-npm = rm -rf $@.new && mkdir -p $@.new && (cd $@.new && tar xzf "$$(npm pack --silent $(1))") && mv $@.new $@
 
-$(TYPES):
-	@echo "installing TypeScript and openapi-typescript"
+# The long tests only download packages with npm, so Debian's is good enough. Under sudo, the user's own may not be on the PATH.
+$(AXE):
 	@command -v npm >/dev/null || tool/apt-install npm
+	@$(call unpack-from-npm,axe-core@4.14.2)
+
+$(PRETTIER): | need-node
+	@$(call unpack-from-npm,prettier@3.10.3)
+
+$(TYPES): | need-node
+	@echo "installing TypeScript and openapi-typescript"
 	@rm -rf $@.new && mkdir -p $@.new && cp web/types/package.json web/types/package-lock.json $@.new
 	@cd $@.new && npm ci --loglevel=error --ignore-scripts --no-audit --no-fund >/dev/null
 	@mv $@.new $@

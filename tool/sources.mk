@@ -3,6 +3,17 @@
 gofmt    = $$($(GO) env GOROOT)/bin/gofmt $(1) $(wildcard *.go) $(filter-out bin/ build/ dist/,$(wildcard */))
 prettier = node $(PRETTIER)/package/bin/prettier.cjs --log-level warn $(1) web/libraries web/types web/static '!web/static/assets/vendor'
 
+NODE_VERSION := 26
+
+.PHONY: need-node
+need-node:
+	@found=$$(node --version 2>/dev/null); major=$${found%%.*}; \
+	if [ -z "$$found" ]; then problem="there's no node on the PATH"; \
+	elif [ "$${major#v}" -lt $(NODE_VERSION) ]; then problem="the node on the PATH is $$found"; \
+	elif ! command -v npm >/dev/null; then problem="there's no npm on the PATH"; \
+	else exit 0; fi; \
+	echo "This needs Node.js $(NODE_VERSION) or later, but $$problem. Install it from https://nodejs.org/en/download." >&2; exit 1
+
 .PHONY: fmt
 fmt: $(PRETTIER) ## format the Go code with gofmt and the dashboard with Prettier
 	@$(call gofmt,-w)
@@ -17,7 +28,7 @@ lint: $(PRETTIER) ## gofmt, Prettier, the dashboard's types, our style rules, go
 .PHONY: lint-gofmt lint-prettier lint-types lint-style lint-vet lint-staticcheck
 lint-gofmt:
 	@bad=$$($(call gofmt,-l)) && [ -z "$$bad" ] || { echo "$$bad"; echo "run make fmt"; exit 1; }
-lint-prettier:
+lint-prettier: $(PRETTIER)
 	@$(call prettier,--check) || { echo "run make fmt"; exit 1; }
 lint-types: $(TYPES)
 	@mkdir -p build/types
@@ -41,7 +52,7 @@ docs: ## write the reference of the commands to docs/reference/commands, and api
 
 # The bundles are committed, so that building Lattice doesn't need npm.
 .PHONY: web-libraries
-web-libraries: ## bundle the dashboard's libraries, as web/libraries lists them
+web-libraries: need-node ## bundle the dashboard's libraries, as web/libraries lists them
 	@mkdir -p build/web-libraries && cp web/libraries/* build/web-libraries
 	cd build/web-libraries && npm install --silent --ignore-scripts --no-package-lock && \
 	  npx esbuild *.js --bundle --minify --format=esm --legal-comments=none --outdir=../../web/static/assets/vendor

@@ -34,12 +34,12 @@ jobs:
         - /var/lib/lattice
 
     steps:
-      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git make libatomic1
+      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git make libatomic1 # for Node.js
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # the upgrade tests build an older version
           persist-credentials: false
-      - uses: actions/setup-node@v5
+      - uses: actions/setup-node@v6
         with:
           node-version: 26
       - run: git config --global --add safe.directory "$PWD"
