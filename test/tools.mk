@@ -15,7 +15,7 @@ LONG_TEST_PACKAGES := $(VAGRANT_PACKAGES) debootstrap systemd-container nginx-li
 # accessibility checker, Prettier and TypeScript from npm, a Debian with systemd, receivers for logs, an S3 server, database drivers,
 # and an older lattice to upgrade from. None of them is distributed with lattice.
 CACHE     := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/lattice-test
-LIFECYCLE := $(CACHE)/lifecycle-0.20.3
+LIFECYCLE := $(CACHE)/lifecycle-0.21.18
 AXE       := $(CACHE)/axe-4.14.2
 PRETTIER  := $(CACHE)/prettier-3.10.3
 TYPES     := $(CACHE)/typescript-$(firstword $(shell cksum web/types/package-lock.json))
