@@ -3,9 +3,39 @@ package httpproxy
 import (
 	"errors"
 	"io"
+	"net/http"
 	"sync"
 	"sync/atomic"
 )
+
+// A borrowedBody is a client's request body that is left for the server to close.
+//
+// httputil.ReverseProxy closes the body before it returns, and closing the server's own would wait for the client to send more.
+// An instance that rejects an upload would then not be heard by a client that has paused.
+type borrowedBody struct {
+	body   io.Reader
+	closed atomic.Bool
+}
+
+// withBorrowedBody returns a shallow copy of req with a borrowedBody.
+func withBorrowedBody(req *http.Request) *http.Request {
+	borrowing := *req
+	borrowing.Body = &borrowedBody{body: req.Body}
+	return &borrowing
+}
+
+// Read fails after Close, because the transport may outlive the handler, and the server then reuses its buffers.
+func (b *borrowedBody) Read(p []byte) (int, error) {
+	if b.closed.Load() {
+		return 0, http.ErrBodyReadAfterClose
+	}
+	return b.body.Read(p)
+}
+
+func (b *borrowedBody) Close() error {
+	b.closed.Store(true)
+	return nil
+}
 
 // An attemptBody is the request body for a single attempt. Until the first read, another attempt can still use the
 // body. An attemptBody never closes the underlying body.

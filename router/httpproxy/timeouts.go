@@ -28,6 +28,9 @@ func (r *request) serveHTTP(w http.ResponseWriter, req *http.Request) {
 		defer r.timers.stop()
 		req = req.WithContext(ctx)
 	}
+	if req.ContentLength != 0 {
+		req = withBorrowedBody(req)
+	}
 	r.reverseProxy().ServeHTTP(w, req)
 }
 
