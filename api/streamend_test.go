@@ -240,10 +240,11 @@ func TestHTTP2(t *testing.T) {
 	}
 
 	var got []string
+	change := sync.OnceFunc(c.next) // several heartbeats may arrive before the change does
 	for lines := bufio.NewScanner(ask("GET", "/apps/web?watch=true", "").Body); lines.Scan(); {
 		switch line := lines.Text(); {
 		case line == "" && len(got) == 1:
-			c.next()
+			change()
 		case line == "" && len(got) == 2:
 			stop()
 		case line != "":
