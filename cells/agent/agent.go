@@ -468,7 +468,7 @@ func (a *Agent) pollUsage(ctx context.Context) {
 				in.measureUsage(ctx)
 			}
 		}
-		a.watchForLeak()
+		a.watchForLeak(ctx)
 	}
 }
 

@@ -169,10 +169,7 @@ func (a *Agent) handleShortage(ctx context.Context, victim *instance, victimByte
 	}
 	short.at = time.Now()
 
-	sizes := a.containerSizes(func(_ *instance, guid string) int64 {
-		usage, _ := a.cfg.Runtime.Usage(ctx, guid) // zero if the container has ended
-		return usage.MemoryBytes
-	})
+	sizes := a.currentSizes(ctx)
 	a.markLeak(sizes)
 
 	others := slices.DeleteFunc(sizes, func(c containerSize) bool { return c.instance == victim })
@@ -197,6 +194,14 @@ func (a *Agent) handleShortage(ctx context.Context, victim *instance, victimByte
 			in.send(lifecycle.Evicted{Reason: a.noMemoryForForks(), OwnsNetwork: in.ownsNetwork(s)})
 		}
 	}
+}
+
+// currentSizes is containerSizes with new measurements.
+func (a *Agent) currentSizes(ctx context.Context) []containerSize {
+	return a.containerSizes(func(_ *instance, guid string) int64 {
+		usage, _ := a.cfg.Runtime.Usage(ctx, guid) // zero if the container has ended
+		return usage.MemoryBytes
+	})
 }
 
 // containerSizes describes all containers that have a process. measure returns a container's size in bytes.

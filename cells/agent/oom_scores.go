@@ -69,11 +69,16 @@ func chooseLeak(all []containerSize, memory cells.Memory, inShortage bool) conta
 	return leak
 }
 
-// watchForLeak calls markLeak with the last measurements.
-func (a *Agent) watchForLeak() {
+// watchForLeak calls markLeak with the last measurements. During a shortage it takes new ones, because the last ones may be
+// older than those by which handleShortage has marked a leak.
+func (a *Agent) watchForLeak(ctx context.Context) {
 	a.shortage.mu.Lock()
 	defer a.shortage.mu.Unlock()
 
+	if time.Since(a.shortage.at) < shortageTime {
+		a.markLeak(a.currentSizes(ctx))
+		return
+	}
 	a.markLeak(a.containerSizes(func(in *instance, _ string) int64 { return in.memory.Load().last.MemoryBytes }))
 }
 
