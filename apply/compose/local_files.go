@@ -79,10 +79,13 @@ func (l *loadedFiles) addDirectories(dirs []string) {
 }
 
 func (l *loadedFiles) envFile(path string) {
-	if path != os.DevNull {
-		l.variables = appendNew(l.variables, l.candidates(path)...)
-		l.add(existing(l.candidates(path)), "read for the variables of an included file")
+	if path == os.DevNull {
+		return
 	}
+
+	files := l.candidates(path)
+	l.variables = appendNew(l.variables, files...)
+	l.add(existing(files), "read for the variables of an included file")
 }
 
 func (l *loadedFiles) extends(path string) {

@@ -115,6 +115,11 @@ type memoryShortage struct {
 	unclaimed atomic.Pointer[time.Time] // app.HostStatus.OutOfMemoryAt; may be nil
 }
 
+// isOngoing reports whether the last kill was less than shortageTime ago. The caller holds s.mu.
+func (s *memoryShortage) isOngoing() bool {
+	return time.Since(s.at) < shortageTime
+}
+
 // measureUsage follows the memory of the instance's container. Once that has finished starting, it also updates the status.
 func (in *instance) measureUsage(ctx context.Context) {
 	s := in.state()
@@ -158,7 +163,7 @@ func (a *Agent) handleShortage(ctx context.Context, victim *instance, victimByte
 	short.mu.Lock()
 	defer short.mu.Unlock()
 
-	if time.Since(short.at) >= shortageTime || time.Since(short.began) >= maxShortageTime {
+	if !short.isOngoing() || time.Since(short.began) >= maxShortageTime {
 		a.cfg.Log.Warn("the cell has run out of memory", "killed", victim.assignment().App.Name)
 		short.began = time.Now()
 		short.culprit = nil

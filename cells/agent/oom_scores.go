@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"lattice/app"
 	"lattice/app/wire"
@@ -75,7 +74,7 @@ func (a *Agent) watchForLeak(ctx context.Context) {
 	a.shortage.mu.Lock()
 	defer a.shortage.mu.Unlock()
 
-	if time.Since(a.shortage.at) < shortageTime {
+	if a.shortage.isOngoing() {
 		a.markLeak(a.currentSizes(ctx))
 		return
 	}
@@ -85,7 +84,7 @@ func (a *Agent) watchForLeak(ctx context.Context) {
 // markLeak gives leakOOMScore to the result of chooseLeak, and takes it from any other container. The caller holds a.shortage.mu.
 func (a *Agent) markLeak(all []containerSize) {
 	short := &a.shortage
-	leak := chooseLeak(all, a.cfg.Memory(), time.Since(short.at) < shortageTime).instance
+	leak := chooseLeak(all, a.cfg.Memory(), short.isOngoing()).instance
 	if former := short.marked; former != nil && former != leak {
 		former.setOOMScore(*former.oomScore.Load())
 	}
