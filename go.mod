@@ -362,3 +362,6 @@ tool (
 	golang.org/x/vuln/cmd/govulncheck
 	honnef.co/go/tools/cmd/staticcheck
 )
+
+// Later releases refuse what Compose files in use have, and what earlier versions of Lattice stored, such as the dash in [cat, -].
+replace go.yaml.in/yaml/v4 => go.yaml.in/yaml/v4 v4.0.0-rc.6

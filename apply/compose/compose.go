@@ -227,11 +227,8 @@ func configDetails(r *resolver, files []File) (types.ConfigDetails, error) {
 	}
 
 	for _, f := range files {
-		if len(f.Content) > manifest.MaxBytes {
-			return details, app.Invalid("%s has more than %d bytes", f.Name, manifest.MaxBytes)
-		}
-		if err := yaml.CheckAliases(f.Content); err != nil {
-			return details, fmt.Errorf("%s: %w", f.Name, err)
+		if err := checkFile(f); err != nil {
+			return details, err
 		}
 		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: f.Name, Content: f.Content})
 	}

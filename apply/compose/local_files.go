@@ -1,7 +1,7 @@
 package compose
 
 import (
-	"cmp"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -9,10 +9,18 @@ import (
 	"time"
 
 	"github.com/compose-spec/compose-go/v2/interpolation"
+	"github.com/compose-spec/compose-go/v2/paths"
 	"github.com/compose-spec/compose-go/v2/tree"
 
+	"lattice/app"
 	"lattice/apply/manifest"
+	"lattice/apply/yaml"
 	"lattice/internal/safefs"
+)
+
+const (
+	maxDirectories   = 1000 // in loadedFiles.dirs; each symbolic link to a parent directory doubles them
+	usedForVariables = "read for the variables of an included file"
 )
 
 // loadedFiles records the files that the loader reads for include and extends. The loader doesn't report these files,
@@ -42,10 +50,10 @@ func (l *loadedFiles) watch(reader *safefs.Reader, casts map[tree.Path]interpola
 		"services.*.extends.file":      l.extends, "jobs.*.extends.file": l.extends,
 	} {
 		casts[path] = func(text string) (any, error) {
-			known := len(l.files)
-			record(text)
-			for _, f := range l.files[known:] {
-				l.refusal = cmp.Or(l.refusal, reader.Check(f.Path))
+			if l.refusal == nil {
+				known := len(l.files)
+				record(text)
+				l.refusal = l.check(reader, l.files[known:])
 			}
 			return text, l.refusal
 		}
@@ -54,8 +62,83 @@ func (l *loadedFiles) watch(reader *safefs.Reader, casts map[tree.Path]interpola
 	return casts
 }
 
+// check returns an error if the loader must not go on to open files.
+func (l *loadedFiles) check(reader *safefs.Reader, files []manifest.LocalFile) error {
+	if len(l.dirs) > maxDirectories {
+		return fmt.Errorf("include and extends lead to more than %d directories: use fewer, or avoid symbolic links", maxDirectories)
+	}
+
+	for _, f := range files {
+		if err := reader.Check(f.Path); err != nil {
+			return err
+		}
+
+		info, err := safefs.Inspect(f.Path)
+		if f.Use == usedForVariables || err != nil || !info.Mode().IsRegular() { // a pipe can only be read once
+			continue
+		}
+		content, err := reader.ReadFile(f.Path, manifest.MaxBytes)
+		if err != nil {
+			return err
+		}
+		if err := checkFile(File{Name: f.Path, Content: content}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkFile returns an error for a Compose file that the loader shouldn't get. It leaves syntax errors to the loader.
+func checkFile(f File) error {
+	if len(f.Content) > manifest.MaxBytes {
+		return app.Invalid("%s has more than %d bytes", f.Name, manifest.MaxBytes)
+	}
+
+	docs, err := yaml.Screen(f.Content)
+	if err != nil {
+		return fmt.Errorf("%s: %w", f.Name, err)
+	}
+	for _, doc := range docs {
+		for _, field := range yaml.Fields(doc) {
+			if valueOf(field.Key) != "include" {
+				continue
+			}
+			if err := checkIncludes(field.Value); err != nil {
+				return fmt.Errorf("%s: %w", f.Name, err)
+			}
+		}
+	}
+	return nil
+}
+
+// checkIncludes holds a file's include to the specification's spelling, which is the only one that watch has hooks for.
+func checkIncludes(list *yaml.Node) error {
+	for _, include := range yaml.Items(list) {
+		for _, field := range yaml.Fields(include) {
+			key := fmt.Sprint(valueOf(field.Key))
+			_, isNumber := valueOf(field.Value).(int)
+
+			for _, name := range []string{"path", "env_file", "project_directory"} {
+				switch {
+				case key != name && strings.EqualFold(key, name):
+					return app.Invalid("line %d: include has no attribute %s: write %s", field.Key.Line, key, name)
+				case key == name && isNumber:
+					return app.Invalid("line %d: the %s of an include must be text: put it in quotes", field.Key.Line, name)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// valueOf returns a key or a single value as the loader decodes it.
+func valueOf(n *yaml.Node) (value any) {
+	_ = n.Decode(&value) // the loader reports it
+	return value
+}
+
 func (l *loadedFiles) include(path string) {
-	l.add(existing(l.candidates(path)), "read as an included file")
+	l.add(l.candidates(path), "read as an included file")
 	l.addDirectories(existing(l.candidates(filepath.Dir(path))))
 }
 
@@ -74,7 +157,7 @@ func (l *loadedFiles) projectDirectory(path string) {
 }
 
 func (l *loadedFiles) addDirectories(dirs []string) {
-	l.add(existing(join(dirs, ".env")), "read for the variables of an included file")
+	l.add(join(dirs, ".env"), usedForVariables)
 	l.dirs = appendNew(l.dirs, dirs...)
 }
 
@@ -85,17 +168,22 @@ func (l *loadedFiles) envFile(path string) {
 
 	files := l.candidates(path)
 	l.variables = appendNew(l.variables, files...)
-	l.add(existing(files), "read for the variables of an included file")
+	l.add(files, usedForVariables)
 }
 
 func (l *loadedFiles) extends(path string) {
-	l.add(existing(l.candidates(path)), "read for a service that extends it")
-	l.dirs = appendNew(l.dirs, existing(l.candidates(filepath.Dir(path)))...)
+	for _, form := range appendNew([]string{path}, paths.ExpandUser(path)) { // ~ is the home directory only in an extended file
+		l.add(l.candidates(form), "read for a service that extends it")
+		l.dirs = appendNew(l.dirs, existing(l.candidates(filepath.Dir(form)))...)
+	}
 }
 
-func (l *loadedFiles) add(paths []string, use string) {
-	for _, path := range paths {
-		l.files = append(l.files, manifest.LocalFile{Path: path, Use: use})
+// add records those of candidates that exist and aren't directories.
+func (l *loadedFiles) add(candidates []string, use string) {
+	for _, path := range candidates {
+		if info, err := safefs.Inspect(path); err == nil && !info.IsDir() {
+			l.files = append(l.files, manifest.LocalFile{Path: path, Use: use})
+		}
 	}
 }
 

@@ -2,6 +2,7 @@ package compose_test
 
 import (
 	"cmp"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -26,6 +27,9 @@ func TestFilesOutsideOfTheProject(t *testing.T) {
 		"shop/sub/env.yaml":    "include: [{path: ../inner.yaml, env_file: ../../home/vars}]",
 		"shop/deep.yaml":       "include: [{path: ../../inner.yaml, env_file: ../../../home/vars}]",
 		"shop/deeper.yaml":     "include: [{path: ../deep.yaml, project_directory: b}]",
+		"shop/sub/home.yaml":   "services: {base: {extends: {file: ~/base.yaml, service: base}}}",
+		"shop/sub/near.yaml":   "include: [{path: ../inner.yaml, env_file: ../home}]",
+		"shop/home":            "A=1",
 		"shop/sub/chain.yaml":  "services: {base: {extends: {file: ../../base/base.yaml, service: base}}}",
 	} {
 		path := filepath.Join(top, name)
@@ -45,6 +49,7 @@ func TestFilesOutsideOfTheProject(t *testing.T) {
 		}
 	}
 
+	t.Setenv("HOME", filepath.Join(top, "base"))
 	web := func(settings string) string { return "services: {web: {image: x, " + settings + "}}\n" }
 	for text, want := range map[string]string{
 		web(`volumes: ["./own:/a", "./harmless:/b", "./dir:/c", "../missing:/d"], env_file: own, build: dir`): "",
@@ -60,7 +65,9 @@ func TestFilesOutsideOfTheProject(t *testing.T) {
 		web(`secrets: [s]`) + "secrets: {s: {file: link}, unused: {file: ../home/vars}}": "home/key",
 		web(`build: {context: dir, secrets: [s]}`) + "secrets: {s: {file: ../home/key}}": "home/key",
 		web(`extends: {file: sub/chain.yaml, service: base}`):                            "base/base.yaml",
+		web(`extends: {file: sub/home.yaml, service: base}`):                             "base/base.yaml",
 
+		"include: [sub/near.yaml]":   "",
 		"include: [sub/nested.yaml]": "other/.env other/compose.yaml",
 		"include: [sub/env.yaml]":    "home/vars",
 
@@ -95,6 +102,61 @@ func TestFilesOutsideOfTheProject(t *testing.T) {
 			if strings.Join(got, " ") != want || err != nil {
 				t.Errorf("%s in %s: got %q, %v, want %s", text, filepath.Base(dir), got, err, want)
 			}
+		}
+	}
+}
+
+func TestFilesThatTheLoaderDoesNotGet(t *testing.T) {
+	dir := t.TempDir()
+	write := func(name, text string) {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("inner.yaml", "services: {db: {image: x}}")
+	write("vars", "A=1")
+
+	links := "include:\n"
+	for i := range 12 {
+		links += fmt.Sprintf("- {path: inner.yaml, project_directory: link%d}\n", i)
+		if err := os.Symlink(".", filepath.Join(dir, fmt.Sprint("link", i))); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	for text, want := range map[string]string{
+		"include: [{Path: inner.yaml}]":                                   "line 1: include has no attribute Path: write path",
+		"x-a: &a {ENV_FILE: vars}\ninclude: [{<<: *a, path: inner.yaml}]": "line 1: include has no attribute ENV_FILE: write env_file",
+		"x-a: &a [{Path: inner.yaml}]\ninclude: *a":                       "write path",
+		"include: [{path: inner.yaml, project_directory: 7}]":             "project_directory of an include must be text",
+		"services:\n  db: {image: x, command: [echo, <<]}":                "line 2: put << in quotes",
+		links: "more than 1000 directories",
+	} {
+		write("nested.yaml", text)
+		for _, top := range []string{text, "include: [nested.yaml]"} {
+			files := []compose.File{{Name: filepath.Join(dir, "compose.yaml"), Content: []byte(top)}}
+			if _, err := compose.Load(t.Context(), nil, dir, files, nil); !strings.Contains(fmt.Sprint(err), want) {
+				t.Errorf("%s, loaded through %s: got %v, want %q", text, top, err, want)
+			}
+		}
+	}
+}
+
+// Strict parsers refuse these forms, but files in use have them, and so have the sources that earlier versions stored.
+func TestLenientYAML(t *testing.T) {
+	for text, want := range map[string][]string{
+		`[wget, -O, -, url]`: {"wget", "-O", "-", "url"},
+		`[cat, -]`:           {"cat", "-"},
+		`["a"]#comment`:      {"a"},
+		`["it\'s"]`:          {"it's"},
+		`[echo, "<<"]`:       {"echo", "<<"},
+	} {
+		files := []compose.File{{Name: "compose.yaml", Content: []byte("name: a\nservices:\n  web:\n    image: x\n    command: " + text)}}
+		p, err := compose.Load(t.Context(), nil, t.TempDir(), files, nil)
+		if err != nil {
+			t.Errorf("%s: %v", text, err)
+		} else if got := p.Specs[0].App.Args; !slices.Equal(got, want) {
+			t.Errorf("%s: got %q, want %q", text, got, want)
 		}
 	}
 }

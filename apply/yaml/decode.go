@@ -64,11 +64,33 @@ func Documents(data []byte) ([]*Node, error) {
 	}
 }
 
-// CheckAliases returns the error of Documents if the aliases of a file expand to too much data. The check is meant for
-// files that another parser reads, and leaves syntax errors to that parser.
-func CheckAliases(data []byte) error {
-	if _, err := Documents(data); errors.Is(err, errAliases) {
-		return err
+// Screen is Documents for a file that another parser is about to read. It leaves syntax errors to that parser, and returns no
+// documents then. It also refuses << as a value without quotes, which the library would drop.
+func Screen(data []byte) ([]*Node, error) {
+	docs, err := Documents(data)
+	if errors.Is(err, errAliases) {
+		return nil, err
+	}
+
+	for _, doc := range docs {
+		if n := mergeKeyAsValue(doc); n != nil {
+			return nil, app.Invalid("line %d: put << in quotes if it's a value", n.Line)
+		}
+	}
+	return docs, nil
+}
+
+// mergeKeyAsValue returns the first << in n that isn't a key, or nil.
+func mergeKeyAsValue(n *Node) *Node {
+	if n.Tag == mergeTag {
+		return n
+	}
+
+	for i, child := range n.Content {
+		isKey := n.Kind == yaml.MappingNode && i%2 == 0
+		if found := mergeKeyAsValue(child); found != nil && !isKey {
+			return found
+		}
 	}
 	return nil
 }
@@ -116,6 +138,15 @@ func resolveAlias(n *Node) *Node {
 		return n.Alias
 	}
 	return n
+}
+
+// Items returns the items of a list, and nothing for other values.
+func Items(n *Node) []*Node {
+	n = resolveAlias(n)
+	if n.Kind != yaml.SequenceNode {
+		return nil
+	}
+	return n.Content
 }
 
 // A Field is a field of a mapping.

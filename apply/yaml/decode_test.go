@@ -23,10 +23,12 @@ func TestAliasesAreLimited(t *testing.T) {
 		{"a merged mapping", "a: &a {x: " + long + "}\nb: [" + strings.Repeat("{<<: *a},", 11) + "]", false},
 		{"many values", repeated("["+strings.Repeat("1,", 1000)+"]", 101), false},
 		{"many documents", strings.Repeat(repeated("["+strings.Repeat("1,", 1000)+"]", 50)+"---\n", 3), false},
+		{"an anchor of an earlier document", "a: &a " + long + "\n" + strings.Repeat("---\nb: *a\n", 11), false},
 		{"an alias of itself", "a: &a [*a]", false},
 	} {
 		_, err := yaml.Documents([]byte(tt.file))
-		if tt.ok != (err == nil) || (!tt.ok && !errors.Is(err, app.ErrInvalid)) || tt.ok != (yaml.CheckAliases([]byte(tt.file)) == nil) {
+		_, screened := yaml.Screen([]byte(tt.file))
+		if tt.ok != (err == nil) || (!tt.ok && !errors.Is(err, app.ErrInvalid)) || tt.ok != (screened == nil) {
 			t.Errorf("%s: got %v, want accepted: %v", tt.name, err, tt.ok)
 		}
 	}
@@ -39,7 +41,6 @@ func TestSyntaxErrorsNameTheLine(t *testing.T) {
 		{"wrong indentation", "a: 1\nb:\n  c: 1\n secret: 2\n", "line 4: "},
 		{"a tab", "a:\n\tsecret: 1\n", "line 2: "},
 		{"an unknown anchor", "a: 1\nb: *secret\n", "line 2: "},
-		{"an anchor of an earlier document", "a: &secret 1\n---\nb: *secret\n", "line 3: "},
 		{"a missing bracket", "a: 1\nb: [secret\n", "line 2: "},
 		{"a missing comma", "{\n\"a\": \"1\"\n\"secret\": 2\n}\n", "line 3: "},
 		{"invalid UTF-8", "secret: \xff", "invalid YAML"},
