@@ -96,6 +96,7 @@ func dataPathTests() map[string]func(*testing.T) {
 		"LargeBodiesAreStreamed":       TestLargeBodiesAreStreamed,
 		"BothDirectionsAtOnce":         TestBothDirectionsAtOnce,
 		"EarlyAnswer":                  TestResponseBeforeEndOfUpload,
+		"EarlyError":                   TestErrorBeforeEndOfUpload,
 		"Trailers":                     TestTrailers,
 		"EarlyHints":                   TestEarlyHints,
 		"RoundRobin":                   TestRoundRobinIsEvenAcrossTableSwaps,

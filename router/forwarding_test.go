@@ -381,18 +381,56 @@ func TestBothDirectionsAtOnce(t *testing.T) {
 
 // TestResponseBeforeEndOfUpload has an app that rejects an upload without reading it.
 func TestResponseBeforeEndOfUpload(t *testing.T) {
+	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		if req.URL.Path == "/early" {
+			w.Header().Set("Connection", "close")
+			http.Error(w, "too large", http.StatusRequestEntityTooLarge)
+			return
+		}
+		io.Copy(io.Discard, req.Body)
+	}))
+	startWithH2C(t, s)
+
+	for _, options := range []string{"protocol=http1", "protocol=h2c"} {
+		ln, r := serveTable(t, withOptions(t, options, addr(s)))
+		c := dial(t, ln)
+		responses := bufio.NewReader(c)
+		for _, tt := range []struct {
+			path, rest string
+			status     int
+			isLast     bool
+		}{
+			{"/", "Content-Length: 5\r\n\r\nwhole", 200, false},
+			{"/", "Transfer-Encoding: chunked\r\n\r\n5\r\nwhole\r\n0\r\n\r\n", 200, false},
+			{"/early", "Content-Length: 100\r\n\r\nonly the beginning", 413, true},
+		} {
+			io.WriteString(c, "POST "+tt.path+" HTTP/1.1\r\nHost: web.lab\r\n"+tt.rest)
+			res, err := http.ReadResponse(responses, nil)
+			if err == nil {
+				_, err = io.Copy(io.Discard, res.Body)
+			}
+			if err != nil || res.StatusCode != tt.status || res.Close != tt.isLast {
+				t.Fatalf("%s, %q: got %+v, %v; want %d, closing: %v", options, tt.rest, res, err, tt.status, tt.isLast)
+			}
+		}
+		eventually(t, func() bool { return r.Counts().Backends[0].InFlight == 0 })
+	}
+}
+
+func TestErrorBeforeEndOfUpload(t *testing.T) {
 	s := startInstance(t, "", func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Connection", "close")
-		w.WriteHeader(http.StatusRequestEntityTooLarge)
+		conn, _, _ := http.NewResponseController(w).Hijack()
+		t.Cleanup(func() { conn.Close() })
+		io.WriteString(conn, "this isn't HTTP\r\n\r\n")
 	})
 
-	ln, r := serveTable(t, tableFor("web", addr(s)))
+	ln, _ := serveTable(t, tableFor("web", addr(s)))
 	c := dial(t, ln)
-	io.WriteString(c, "POST / HTTP/1.1\r\nHost: web.lab\r\nContent-Length: 1000000000\r\n\r\nonly the beginning")
-	if res, err := http.ReadResponse(bufio.NewReader(c), nil); err != nil || res.StatusCode != 413 {
-		t.Errorf("got %v, %v; want 413", res, err)
+	io.WriteString(c, "POST / HTTP/1.1\r\nHost: web.lab\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nbegin\r\nthis isn't a length\r\n")
+	res, err := http.ReadResponse(bufio.NewReader(c), nil)
+	if err != nil || res.StatusCode < 400 || !res.Close {
+		t.Errorf("got %+v, %v; want an error that closes the connection", res, err)
 	}
-	eventually(t, func() bool { return r.Counts().Backends[0].InFlight == 0 })
 }
 
 func TestTrailers(t *testing.T) {

@@ -382,6 +382,15 @@ func callGRPC(t *testing.T, options string, https bool) {
 	}
 }
 
+// startWithH2C starts s with HTTP/1 and unencrypted HTTP/2.
+func startWithH2C(t *testing.T, s *httptest.Server) {
+	s.Config.Protocols = new(http.Protocols)
+	s.Config.Protocols.SetHTTP1(true)
+	s.Config.Protocols.SetUnencryptedHTTP2(true)
+	s.Start()
+	t.Cleanup(func() { s.CloseClientConnections(); s.Close() })
+}
+
 func TestH2CToTheApp(t *testing.T) {
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		w.Header().Set("Trailer", "X-Sum")
@@ -389,12 +398,7 @@ func TestH2CToTheApp(t *testing.T) {
 		io.WriteString(w, req.Proto)
 		w.Header().Set("X-Sum", "7")
 	}))
-
-	s.Config.Protocols = new(http.Protocols)
-	s.Config.Protocols.SetHTTP1(true)
-	s.Config.Protocols.SetUnencryptedHTTP2(true)
-	s.Start()
-	t.Cleanup(func() { s.CloseClientConnections(); s.Close() })
+	startWithH2C(t, s)
 
 	for options, want := range map[string]string{"protocol=h2c": "HTTP/2.0", "protocol=http1": "HTTP/1.1", "protocol=auto": "HTTP/1.1"} {
 		_, client := startRouter(t, withOptions(t, options, addr(s)))

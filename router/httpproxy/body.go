@@ -15,13 +15,26 @@ import (
 type borrowedBody struct {
 	body   io.Reader
 	closed atomic.Bool
+	ended  atomic.Bool // it was read to its end without an error
 }
 
-// withBorrowedBody returns a shallow copy of req with a borrowedBody.
-func withBorrowedBody(req *http.Request) *http.Request {
+// borrowBody sets r.upload, and returns a shallow copy of req with that body.
+func (r *request) borrowBody(req *http.Request) *http.Request {
+	r.upload = &borrowedBody{body: req.Body}
 	borrowing := *req
-	borrowing.Body = &borrowedBody{body: req.Body}
+	borrowing.Body = r.upload
 	return &borrowing
+}
+
+// isUploading reports whether the request has a body that is being forwarded, and hasn't been read to its end.
+func (r *request) isUploading() bool { return r.upload != nil && !r.upload.ended.Load() }
+
+// closeIfUploading makes a response the last one of its HTTP/1 connection if it begins before the end of the upload. In full
+// duplex, net/http would reuse the connection even if reading the rest fails or is aborted.
+func (r *request) closeIfUploading(response http.Header) {
+	if r.isUploading() && r.in.ProtoMajor == 1 {
+		response.Set("Connection", "close")
+	}
 }
 
 // Read fails after Close, because the transport may outlive the handler, and the server then reuses its buffers.
@@ -29,11 +42,26 @@ func (b *borrowedBody) Read(p []byte) (int, error) {
 	if b.closed.Load() {
 		return 0, http.ErrBodyReadAfterClose
 	}
-	return b.body.Read(p)
+
+	n, err := b.body.Read(p)
+	if err == io.EOF {
+		b.ended.Store(true)
+	}
+	return n, err
 }
 
 func (b *borrowedBody) Close() error {
 	b.closed.Store(true)
+	return nil
+}
+
+// An earlyBody is the body of an HTTP/2 instance's response that has begun before the end of the upload. Closing the transport's
+// body waits for the read of the upload, which lasts until the client sends more or the handler returns.
+type earlyBody struct{ io.ReadCloser }
+
+// Close returns at once.
+func (b earlyBody) Close() error {
+	go b.ReadCloser.Close()
 	return nil
 }
 

@@ -32,6 +32,7 @@ type request struct {
 	proxy  *Proxy
 	in     *http.Request
 	timers *requestTimers // nil: the route has no timeouts
+	upload *borrowedBody  // nil: no body is being forwarded
 	id     string         // X-Request-Id
 }
 
@@ -155,6 +156,7 @@ func (r *request) respondError(w http.ResponseWriter, errResp *router.ErrorRespo
 	r.Status = errResp.Status
 	r.SetErrorPage(errResp, r.in.Header["Accept"], r.in.Header.Get("X-Request-Id"))
 	errResp.EachHeader(w.Header().Set)
+	r.closeIfUploading(w.Header())
 	w.WriteHeader(errResp.Status)
 	// An error means that the client has disconnected.
 	_, _ = w.Write([]byte(errResp.Body()))

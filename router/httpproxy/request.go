@@ -117,6 +117,12 @@ func (r *request) modifyResponse(res *http.Response) error {
 	if len(res.Trailer) > 0 && r.in.ProtoMajor == 1 { // HTTP/1 only allows trailers in chunked bodies
 		res.Header.Del("Content-Length")
 	}
+	if res.StatusCode != http.StatusSwitchingProtocols {
+		r.closeIfUploading(res.Header)
+	}
+	if res.ProtoMajor == 2 && r.isUploading() {
+		res.Body = earlyBody{res.Body}
+	}
 	r.timers.responseStarted(res)
 	return nil
 }

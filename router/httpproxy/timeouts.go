@@ -29,7 +29,7 @@ func (r *request) serveHTTP(w http.ResponseWriter, req *http.Request) {
 		req = req.WithContext(ctx)
 	}
 	if req.ContentLength != 0 {
-		req = withBorrowedBody(req)
+		req = r.borrowBody(req)
 	}
 	r.reverseProxy().ServeHTTP(w, req)
 }
