@@ -119,7 +119,8 @@ func goOnAsCell(
 		return err
 	}
 	if !errors.Is(removed, errRemovedBefore) && systemd.IsService() { // only a new process gets the ports that systemd holds
-		return fmt.Errorf("%w, and restarts as a cell", quorum.ErrRemoved)
+		restarting := fmt.Errorf("%w, and restarts as a cell", quorum.ErrRemoved)
+		return errors.Join(restarting, systemd.Ready()) // or `systemctl start` would report a failure
 	}
 
 	log.Warn("this machine was removed from the brains of its cluster, and continues as a cell with a router")
@@ -129,20 +130,18 @@ func goOnAsCell(
 	}
 
 	return cell.Run(ctx, cfg.Cell, host, fw, version, log, func(r cell.Ready) {
-		if errors.Is(removed, errRemovedBefore) {
-			roles := "cell " + r.ID + " and router"
-			ready(Ready{Roles: roles, Note: RemovedNote, DataDir: r.DataDir, Firewall: r.Firewall, Service: r.Service})
-		}
+		roles := "cell " + r.ID + " and router"
+		ready(Ready{Roles: roles, Note: RemovedNote, DataDir: r.DataDir, Firewall: r.Firewall, Service: r.Service})
 	})
 }
 
-// endRemoved ends a brain without a cell that has ended with removed, which is a quorum.ErrRemoved.
-func endRemoved(removed error, c config.Common, log *slog.Logger) error {
+// endRemoved ends a removed brain that has no cell. Unless it was ready before, somebody is waiting to hear why it doesn't start.
+func endRemoved(wasReady bool, c config.Common, log *slog.Logger) error {
 	if err := becomeCell(c, log); err != nil {
 		return err
 	}
 	const advice = "run `lattice uninstall` or `lattice down` here, or join again with --join and a token from `ltc brain token`"
-	if errors.Is(removed, errRemovedBefore) && !systemd.IsService() {
+	if !wasReady && !systemd.IsService() {
 		return fmt.Errorf("%w: %s", quorum.ErrRemoved, advice)
 	}
 	log.Warn("this brain was removed from its cluster, and stops: " + advice)

@@ -11,6 +11,8 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"lattice/app"
@@ -52,9 +54,13 @@ func Run(
 	ctx context.Context, cfg config.BrainConfig, netd routesync.Netd, fw cell.OpenFirewall,
 	version string, log *slog.Logger, ready func(Ready),
 ) error {
-	err := runAlone(ctx, nil, netd, fw, cfg, version, log, ready)
+	var wasReady atomic.Bool
+	err := runAlone(ctx, nil, netd, fw, cfg, version, log, func(r Ready) {
+		wasReady.Store(true)
+		ready(r)
+	})
 	if errors.Is(err, quorum.ErrRemoved) {
-		return endRemoved(err, cfg.Common, log)
+		return endRemoved(wasReady.Load(), cfg.Common, log)
 	}
 	return err
 }
@@ -103,9 +109,12 @@ func runAlone(
 func RunWithCell(
 	ctx context.Context, cfg config.UpConfig, host cell.OpenHost, fw cell.OpenFirewall, version string, log *slog.Logger, ready func(Ready),
 ) error {
-	err := runWithCell(ctx, cfg, host, fw, version, log, ready)
+	var first sync.Once
+	readyOnce := func(r Ready) { first.Do(func() { ready(r) }) }
+
+	err := runWithCell(ctx, cfg, host, fw, version, log, readyOnce)
 	if errors.Is(err, quorum.ErrRemoved) {
-		return goOnAsCell(ctx, err, cfg, host, fw, version, log, ready)
+		return goOnAsCell(ctx, err, cfg, host, fw, version, log, readyOnce)
 	}
 	return err
 }
@@ -194,7 +203,9 @@ func (b *brain) group(n follower, debug *debuglog.Log, joined bool, ready func(R
 				return err
 			}
 		}
-		if b.waitForCell(ctx) {
+
+		isStillABrain := joined || !b.quorum.WasRemoved(ctx)
+		if isStillABrain && b.waitForCell(ctx) {
 			notifyReady(ready, b.readyInfo(ctx), b.log)
 		}
 		<-ctx.Done()

@@ -111,6 +111,9 @@ func TestFromOneBrainToThreeAndBack(t *testing.T) {
 		t.Errorf("remove the last brain: got %v", err)
 	}
 	learner.Start()
+	if !brain.IsRemoved(config.Common{DataDir: learner.DataDir}) {
+		t.Error("a brain that was removed while it was off has reported that it's ready as a brain")
+	}
 	waitRemoved(c, learner)
 
 	created := acknowledged()

@@ -114,6 +114,20 @@ func (q *Quorum) askOthers(ctx context.Context, m *member, others []api.BrainEnt
 	}
 }
 
+// WasRemoved asks the other brains whether they have removed this one, in which case Run is about to end with ErrRemoved.
+// The result is false for a single brain, and if no leader answers within 3 seconds.
+func (q *Quorum) WasRemoved(ctx context.Context) bool {
+	if q.Single() {
+		return false
+	}
+
+	_, saved := q.current()
+	self := q.self(saved.ID)
+	others := slices.DeleteFunc(slices.Clone(saved.Brains), func(e api.BrainEntry) bool { return e.Name == self.Name })
+	s, _ := askAll(ctx, q.cfg.Client, others, self)
+	return s.Removed
+}
+
 // askAll returns the first answer of any brain, which always comes from a leader.
 func askAll(ctx context.Context, client *http.Client, brains []api.BrainEntry, self api.BrainEntry) (s standing, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, questionTimeout)
