@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/leader/rollout"
 )
 
 // Snapshots takes and restores the snapshots of releases; see volumesnapshots.Keeper.
@@ -336,6 +337,27 @@ func (r *Runner) restoreData(ctx context.Context, l *runningRelease, p rollback,
 		return err
 	}
 	return r.saveLive(l)
+}
+
+// restartTimeout is how long a rollback waits for the apps that it has restarted on their restored volumes.
+const restartTimeout = 2 * time.Minute
+
+// awaitRestored waits until those of apps that write data are back. They may have no rollout to wait for, as a database usually
+// keeps its revision. One that isn't back only gets a warning, because an undo would let the later version migrate the data again.
+func (r *Runner) awaitRestored(ctx context.Context, l *runningRelease, apps []string) {
+	ctx, cancel := context.WithTimeout(ctx, restartTimeout)
+	defer cancel()
+
+	for _, name := range apps {
+		isBack := false
+		judge := func(_ string, now app.Status) (bool, error) {
+			isBack = !now.App.WritesData() || now.IsBack()
+			return isBack || slices.ContainsFunc(now.Instances, app.Instance.Failed), nil
+		}
+		if err := rollout.Await(ctx, r.cfg.Apps, judge, name); err != nil || !isBack {
+			l.printf("warning: %s isn't ready with the restored data yet: 'ltc explain %[1]s' says why", name)
+		}
+	}
 }
 
 // describeRestore returns the lines that say which data has gone back.

@@ -168,6 +168,9 @@ func (r *Runner) goBack(ctx context.Context, l *runningRelease, p rollback) erro
 		return err
 	}
 
+	if p.RestoreData {
+		r.awaitRestored(ctx, l, p.target.Members)
+	}
 	r.reportPages(ctx, l)
 	return nil
 }

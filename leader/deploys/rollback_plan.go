@@ -105,7 +105,7 @@ func (r *Runner) planRollback(req app.ProjectRollback) (p rollback, err error) {
 		return p, err
 	}
 	if p.target.ByHand && req.RestoreData {
-		return p, app.Invalid("release %d has only changed %s, and has no snapshot: leave out --restore-data", req.Release, p.target.Members[0])
+		return p, r.errNoDataByHand(p.target)
 	}
 
 	later, err := r.findUndone(&p)
@@ -173,6 +173,26 @@ func (r *Runner) choosePart(p rollback) (app.RestorePart, error) {
 	}
 	snapshots := withoutLateSnapshots(p.target, p.undone, p.snapshots, r.cfg.Snapshots.VolumesOf)
 	return r.cfg.Snapshots.ChoosePart(changed, snapshots, p.Only, remedy)
+}
+
+// errNoDataByHand refuses to restore the data of a change by hand, and names the deploy before it if that has the data.
+func (r *Runner) errNoDataByHand(target record) error {
+	name := target.Members[0]
+	advice := fmt.Sprintf("leave out --restore-data, or choose a snapshot from 'ltc volume snapshots --project %s'", target.Project)
+
+	history := r.historyOf(target.Project)
+	i := slices.IndexFunc(history, func(rec record) bool {
+		isEarlierDeploy := !rec.ByHand && rec.Number > 0 && rec.Number < target.Number
+		return isEarlierDeploy && rec.State == app.ReleaseSucceeded && slices.Contains(rec.Members, name)
+	})
+	if i >= 0 {
+		instead := app.ProjectRollback{Project: target.Project, Release: history[i].Number, RestoreData: true}
+		if _, err := r.planRollback(instead); err == nil {
+			advice = fmt.Sprintf("for the data from before the next deploy, go back to release %d with "+
+				"'ltc rollback --project %s %[1]d --restore-data', which keeps what was set by hand", instead.Release, target.Project)
+		}
+	}
+	return app.Invalid("release %d has only changed %s, and has no snapshot: %s", target.Number, name, advice)
 }
 
 // findUndone sets p.undone, and returns the changes that the rollback takes back, newest first.

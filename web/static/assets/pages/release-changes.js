@@ -125,8 +125,12 @@ export function RollBack({ release, list, started, quiet }) {
       const only = command.at(-1).split(',');
       return { ...(await plan(true, only)), only };
     };
+    // A change by hand has no data of its own, and the refusal names the release to choose instead.
+    const offersData = release.by_hand
+      ? list.some((d) => d.number > release.number && d.snapshot)
+      : hasLaterSnapshot(release, list);
     const withData =
-      hasLaterSnapshot(release, list) &&
+      offersData &&
       plan(true)
         .catch(planPart)
         .catch((err) => ({ error: err.message }));
