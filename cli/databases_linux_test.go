@@ -42,6 +42,8 @@ func TestDatabaseCommands(t *testing.T) {
 		{"!ltc service shell db", "db isn't running"},
 		{"!ltc service add db --tag sql", "db is the name of a database"},
 		{"!ltc db show nothing", `database "nothing" not found`},
+		{"ltc create own IMAGE --volume data:/data --instances 0; ltc volume snapshots own; ltc volume backups", ""},
+		{"!ltc db restore own --at 1m", "own is an app with volumes, not a managed database"},
 		{"!ltc db bind web nothing", `database "nothing" not found`},
 
 		{"!ltc database remove db", "the database db is in use by web: remove it there first, for example with 'ltc database unbind APP db'"},

@@ -115,7 +115,14 @@ func (c *confinement) routes() {
 			a.Routes = defaults
 		}
 	}
-	a.PortRoutes = without(c, a.PortRoutes, "the published port %s", func(app.PortRoute) bool { return true })
+	for _, r := range a.PortRoutes {
+		if r.ExternalPort == 0 {
+			c.leaveOut("the automatically published port")
+		} else {
+			c.leaveOut("the published port %s", r.Endpoint())
+		}
+	}
+	a.PortRoutes = nil
 
 	var routes []app.Route
 	for _, r := range a.Routes {

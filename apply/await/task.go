@@ -143,7 +143,7 @@ func (f *taskFollower) awaitLastLines(ctx context.Context, t app.Task) {
 		case <-news:
 		case <-time.After(logIdleTimeout):
 		case <-ctx.Done():
-			f.Progress.Warn("the last log lines have not arrived yet: '%s logs %s' shows them later", f.ProgramName(), f.name)
+			f.Progress.Warn("the last log lines have not arrived yet: '%s logs %s --no-follow' shows them later", f.ProgramName(), f.name)
 			return
 		}
 	}

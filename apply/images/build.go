@@ -62,7 +62,7 @@ func buildResult(e *apply.Env, r app.BuildRequest, t app.Task) (made app.BuildRe
 	return made, &apply.Failure{
 		Kind: apply.BadImage,
 		Err:  fmt.Errorf("%s was not built: %s", r.Image, cmp.Or(made.Error, t.Reason)),
-		Hint: fmt.Sprintf("'%s logs %s' shows the whole output", e.ProgramName(), t.Name),
+		Hint: fmt.Sprintf("'%s logs %s --no-follow --lines -1' shows the whole output", e.ProgramName(), t.Name),
 	}
 }
 

@@ -257,11 +257,25 @@ start with the new credentials, they are rolled back.`,
 
 // explain adds advice to an error that says that something wasn't found.
 func (n noun) explain(st *cmdutil.Streams, err error) error {
-	if errors.Is(err, app.ErrNotFound) {
-		return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: err, Hint: fmt.Sprintf("'%s %s list' lists the %[2]ss", st.Program, n.word)}
+	if !errors.Is(err, app.ErrNotFound) {
+		return err
 	}
-	return err
+
+	hint := fmt.Sprintf("'%s %s list' lists the %[2]ss", st.Program, n.word)
+	if own, ok := errors.AsType[ownServerError](err); ok {
+		hint = fmt.Sprintf("%[2]s is an app with volumes, not a managed database: '%[1]s volume snapshots %[2]s' and "+
+			"'%[1]s volume backups' list the data that it can go back to", st.Program, own.name)
+	}
+	return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: err, Hint: hint}
 }
+
+// An ownServerError says that no database was found, although an app with volumes has the name.
+type ownServerError struct {
+	error
+	name string
+}
+
+func (e ownServerError) Unwrap() error { return e.error }
 
 func (n noun) newShow(st *cmdutil.Streams) *cobra.Command {
 	show := st.Program + " " + n.word + " show " + n.example
@@ -302,7 +316,12 @@ func (n noun) lookUpService(ctx context.Context, c *client.Client, name string) 
 	if err != nil {
 		return app.Service{}, err
 	}
-	return app.Service{}, fmt.Errorf("%s %q %w", n.word, name, app.ErrNotFound)
+
+	missing := fmt.Errorf("%s %q %w", n.word, name, app.ErrNotFound)
+	if s, err := c.App(ctx, name); err == nil && s.App.WritesData() {
+		return app.Service{}, ownServerError{missing, name}
+	}
+	return app.Service{}, missing
 }
 
 func serviceDetails(s app.Service) *cmdutil.Table {
