@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -29,6 +30,8 @@ func TestDashboardDeploys(t *testing.T) {
 	b.logIn(admin)
 	b.addWikiCatalog(l.host("git"))
 	b.logIn(brain.ltc("user", "add", "eve", "--project", "wiki"))
+	b.open("/projects/mail")
+	b.see("Project not found")
 	b.deployWikiTemplate(brain)
 	b.addWikiSecret()
 	b.editWikiFile(brain)
@@ -38,6 +41,7 @@ func TestDashboardDeploys(t *testing.T) {
 	b.deployExampleFile(brain)
 	b.rollWikiDataBack(brain)
 	b.leaveDuringRemoval(brain)
+	b.chooseAmongSetsAndFiles(brain)
 
 	b.logIn(admin)
 	b.open("/projects/wiki/settings")
@@ -364,4 +368,25 @@ func (b *browser) leaveDuringRemoval(brain *host) {
 		left := query[api.ProjectContents](brain, "/projects/wiki/contents")
 		return either(len(left.Apps) == 0 && len(left.Volumes) == 1, fmt.Sprint(left))
 	})
+}
+
+// chooseAmongSetsAndFiles uses the menus that the deploy page has for a project with two sets of apps, of two files each.
+func (b *browser) chooseAmongSetsAndFiles(brain *host) {
+	sets := []string{"front", "back"}
+	for _, set := range sets {
+		first := brain.write(set+"/a.yaml", "{name: "+set+"-a, image: lattice/hello, instances: 0}")
+		brain.write(set+"/b.yaml", "{name: "+set+"-b, image: lattice/hello, instances: 0}")
+		brain.ltc("apply", "--project", "wiki", "--file", filepath.Dir(first))
+	}
+
+	b.open("/projects/wiki/deploys")
+	b.click("Edit the file")
+	for _, set := range sets {
+		b.pickByName("set", set)
+		b.seeInEditor(set + "-")
+		for _, file := range []string{"a", "b"} {
+			b.pickByName("file", file+".yaml")
+			b.seeInEditor(set + "-" + file)
+		}
+	}
 }

@@ -50,6 +50,7 @@ func (d dataTour) startWithAnImage() {
 	d.paste("[name=env-file]", "TITLE='My blog'")
 	d.click("Add these variables")
 	d.see("Filled in 1 variable.")
+	d.until("the form keeps the focus", "document.activeElement.closest('form')")
 	d.review("new-project-image")
 	d.click("Create")
 	d.see("1 service, 1 instance running")

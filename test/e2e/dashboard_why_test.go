@@ -257,7 +257,10 @@ func (b *browser) manageCredentials(brain *host) {
 }
 
 func (b *browser) followDoctorsAdvice(brain *host) {
-	brain.api("PUT", api.Prefix+"/cells/brain/drain", "{}", true)
+	b.open("/cells/brain")
+	b.click("Drain")
+	b.see("No other cell can take instances")
+	b.confirm()
 	b.open("/doctor")
 	b.click("Undrain brain")
 	b.confirm()

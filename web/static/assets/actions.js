@@ -182,7 +182,7 @@ export function remove(spec) {
           html`<${Checkbox} f=${f} s=${set} name="volumes" label="Also delete its volumes and everything in them" />`
         }
         <label class="field">
-          Type <b>${spec.name}</b> to confirm
+          <span>Type <b>${spec.name}</b> to confirm</span>
           <input
             required
             pattern=${spec.name}
@@ -217,13 +217,16 @@ export function rollback(spec, revision) {
   });
 }
 
-export function drain(cell, instances) {
+// drain asks whether to drain a cell with a number of instances. hasOthers says that some other cell can take instances.
+export function drain(cell, instances, hasOthers) {
   ask({
     title: `Drain ${cell}`,
     action: 'Drain',
     danger: true,
     command: `ltc cell drain ${cell}`,
-    effect: `${count(instances, 'instance moves', 'instances move')} to other cells, except those with a volume on this cell.`,
+    effect: hasOthers
+      ? `${count(instances, 'instance moves', 'instances move')} to other cells, except those with a volume on this cell.`
+      : 'No other cell can take instances, so nothing moves until one can, and new instances have nowhere to run.',
     details: `Each old instance stops after its replacement is healthy. ${cell} gets no new instances until you undrain it.`,
     run: async () => {
       await call('PUT', `/cells/${encodeURIComponent(cell)}/drain`, {});

@@ -103,7 +103,8 @@ function zoomToSelection(u, zoom) {
   const { left, width } = u.select;
   const times = [left, left + width].map((x) => u.posToVal(x, 'x'));
   u.setSelect({ width: 0 }, false);
-  if (width >= LEAST_DRAG && times.every(Number.isFinite)) zoom(...times);
+  const isShown = u.root.isConnected; // a drag may end after the user has left the page
+  if (isShown && width >= LEAST_DRAG && times.every(Number.isFinite)) zoom(...times);
 }
 
 // Chart shows values of a history from useHistory. Each series has the index of its value in the points.

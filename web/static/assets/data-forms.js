@@ -141,9 +141,9 @@ const FIRST_ROWS = 8;
 const MORE_ROWS = 50;
 
 // HistoryTable is a Table with the first elements of list, and a button to show more. row renders an element.
-export function HistoryTable({ label, columns, list, row }) {
+export function HistoryTable({ label, columns, list, row, stacked = false }) {
   const [limit, setLimit] = useState(FIRST_ROWS);
-  return html`<${Table} label=${label} columns=${columns}>${list.slice(0, limit).map(row)}<//> ${
+  return html`<${Table} label=${label} columns=${columns} stacked=${stacked}>${list.slice(0, limit).map(row)}<//> ${
       list.length > limit &&
       html`<button class="quiet" onClick=${() => setLimit(limit + MORE_ROWS)}>
         Show older (${list.length - limit})

@@ -43,7 +43,7 @@ const pages = [
   [/^\/apps$/, Apps],
   [/^\/create$/, Create],
   [/^\/apps\/(?<name>[^/]+)\/terminal\/(?<index>\d+)$/, Terminal],
-  [/^\/apps\/(?<name>[^/]+)(?:\/(?<tab>\w+))?$/, App],
+  [/^\/apps\/(?<name>[^/]+)(?:\/(?<tab>logs|settings|revisions|events))?$/, App],
   [/^\/cells$/, Cells],
   [/^\/cells\/(?<id>[^/]+)$/, Cell],
   [/^\/routes$/, Routes],

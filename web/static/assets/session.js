@@ -9,5 +9,10 @@ export const fullName = (name) =>
     : name;
 export const isAdmin = () => session.role === 'admin'; // may change the cluster
 
+const isPattern = (project) => /[*?[]/.test(project);
+
 // ownProject returns the first project that the user is limited to, other than patterns.
-export const ownProject = () => session.projects?.find((p) => !/[*?[]/.test(p));
+export const ownProject = () => session.projects?.find((p) => !isPattern(p));
+
+// mayBegin reports whether the user may have access to a project that doesn't exist yet.
+export const mayBegin = (project) => session.projects?.some((p) => p === project || isPattern(p)) ?? true;

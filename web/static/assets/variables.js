@@ -14,6 +14,11 @@ export const verbatim = { autocapitalize: 'none', autocomplete: 'off', spellchec
 // while value is undefined. A value may have several lines. project is the one that they are for, if it's known.
 export function Variables({ list, set, project }) {
   const envFile = useEnvFile(list, set, project);
+  const addButton = useRef();
+  useLayoutEffect(() => {
+    const hasLostFocus = envFile.report && document.activeElement === document.body; // the field for the text is gone
+    if (hasLostFocus) addButton.current.focus();
+  }, [envFile.report]);
   const pasteName = (e) => {
     const text = e.clipboardData.getData('text/plain');
     if (!text.includes('=')) return;
@@ -58,7 +63,9 @@ export function Variables({ list, set, project }) {
     ${envFile.error && html`<div class="note bad lines" role="alert">${envFile.error}</div>`}
     ${envFile.report && html`<div class="note info lines" role="status">${envFile.report}</div>`}
     <div class="row">
-      <button type="button" onClick=${() => set([...list, { name: '', value: '' }])}>Add a variable</button>
+      <button type="button" ref=${addButton} onClick=${() => set([...list, { name: '', value: '' }])}>
+        Add a variable
+      </button>
       ${envFile.text === undefined && html`<button type="button" onClick=${() => envFile.edit('')}>Paste a .env file</button>`}
     </div>`;
 }

@@ -77,6 +77,7 @@ export function Cell({ id }) {
       .map((x) => s.instances.get(x))
       .sort((a, b) => (a.app < b.app ? -1 : a.app > b.app ? 1 : a.index - b.index));
   const labels = Object.entries(spec.labels ?? {});
+  const hasOthers = sortedCells().some((other) => other !== c && other.spec.state === 'ALIVE' && !other.spec.draining);
   return html`<${Head}
       title=${id}
       crumb=${html`<a href="/cells">Cells</a>`}
@@ -101,7 +102,7 @@ export function Cell({ id }) {
             >
               Undrain
             </button>`
-          : html`<button onClick=${() => drain(id, c.ids.size)}>Drain</button>`)
+          : html`<button onClick=${() => drain(id, c.ids.size, hasOthers)}>Drain</button>`)
       }
     <//>
     <${CellExplanation} id=${id} spec=${spec} />

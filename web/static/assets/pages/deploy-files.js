@@ -135,7 +135,7 @@ export function Files({ files, write, error, children }) {
       ${
         names.length === 1
           ? html`<b>${name}</b>`
-          : html`<select aria-label="File" value=${name} onChange=${(e) => choose(e.target.value)}>
+          : html`<select name="file" aria-label="File" value=${name} onChange=${(e) => choose(e.target.value)}>
               ${names.map((option) => html`<option>${option}</option>`)}
             </select>`
       }

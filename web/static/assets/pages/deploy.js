@@ -241,7 +241,7 @@ function SourceChoice({ page, form, change }) {
       sets.length > 1 &&
       html`<label class="field inline nowrap">
         Set of apps
-        <select value=${form.set ?? sets[0]} onChange=${(e) => change({ set: e.target.value })}>
+        <select name="set" value=${form.set ?? sets[0]} onChange=${(e) => change({ set: e.target.value })}>
           ${sets.map((name) => html`<option>${name}</option>`)}
         </select>
       </label>`

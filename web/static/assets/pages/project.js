@@ -7,7 +7,7 @@ import { AppState, Empty, Head, Link, Table, Tabs, summary } from '../ui.js';
 import { LastRelease, ProjectState, Protection, countApps } from '../project-summary.js';
 import { Graph } from '../graph.js';
 import { Log } from '../log.js';
-import { mayChange } from '../session.js';
+import { mayBegin, mayChange } from '../session.js';
 import { count } from '../format.js';
 import { OpenAlerts } from './alerts.js';
 import { Databases } from './databases.js';
@@ -41,6 +41,14 @@ export function Project({ name, tab = '', id }) {
     running = apps.reduce((n, a) => n + upCount(a), 0);
   const [{ value: projects }] = usePolled(inProject('/project-summaries', name));
   const project = projects?.[0];
+  const isUnknown = s.complete && projects?.length === 0 && !apps.length;
+  if (isUnknown && !mayBegin(name))
+    return html`<${Head} title=${name} crumb=${html`<a href="/projects">Projects</a>`} />
+      <${Empty} title="Project not found">
+        <p>It doesn't exist, or you have no access to it.</p>
+        <a href="/projects">Your projects</a>
+      <//>`;
+
   return html`<${Head}
       title=${name}
       crumb=${html`<a href="/projects">Projects</a>`}

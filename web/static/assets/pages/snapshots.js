@@ -58,6 +58,7 @@ export function Snapshots({ project, volumes, load }) {
         sets.length
           ? html`<${HistoryTable}
               label="Snapshots"
+              stacked
               columns=${['Taken', 'Kind', 'Volumes', mayChange() && actionsColumn()]}
               list=${sets}
               row=${(set) => html`<${Row} key=${set.snapshot.name} set=${set} load=${load} />`}
@@ -89,7 +90,7 @@ function Row({ set, load }) {
     <td class="long-text">${volumeNames(set.volumes)}</td>
     ${
       mayChange() &&
-      html`<td class="right nowrap pinned-actions">
+      html`<td class="right nowrap actions">
         ${
           !isStranded &&
           html`<button class="quiet" aria-label=${'Roll back to ' + moment(at)} onClick=${() => rollBack(set, load)}>
