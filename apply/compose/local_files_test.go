@@ -127,6 +127,7 @@ func TestFilesThatTheLoaderDoesNotGet(t *testing.T) {
 	for text, want := range map[string]string{
 		"include: [{Path: inner.yaml}]":                                   "line 1: include has no attribute Path: write path",
 		"x-a: &a {ENV_FILE: vars}\ninclude: [{<<: *a, path: inner.yaml}]": "line 1: include has no attribute ENV_FILE: write env_file",
+		"include: [{Path: inner.yaml}]\n---\n[":                           "write path",
 		"x-a: &a [{Path: inner.yaml}]\ninclude: *a":                       "write path",
 		"include: [{path: inner.yaml, project_directory: 7}]":             "project_directory of an include must be text",
 		"services:\n  db: {image: x, command: [echo, <<]}":                "line 2: put << in quotes",

@@ -33,6 +33,7 @@ const (
 type Node = yaml.Node
 
 // Documents returns the non-empty documents of a file. Aliases that would expand to too much data are rejected.
+// A syntax error comes with the documents before it.
 func Documents(data []byte) ([]*Node, error) {
 	dec := yaml.NewDecoder(bytes.NewReader(data))
 	var docs []*Node
@@ -46,7 +47,7 @@ func Documents(data []byte) ([]*Node, error) {
 		case errors.Is(err, io.EOF):
 			return docs, nil
 		case err != nil:
-			return nil, syntaxError(err, data)
+			return docs, syntaxError(err, data)
 		case len(doc.Content) == 0 || IsNull(doc.Content[0]):
 			continue
 		}
@@ -64,8 +65,8 @@ func Documents(data []byte) ([]*Node, error) {
 	}
 }
 
-// Screen is Documents for a file that another parser is about to read. It leaves syntax errors to that parser, and returns no
-// documents then. It also refuses << as a value without quotes, which the library would drop.
+// Screen is Documents for a file that another parser is about to read. It leaves syntax errors to that parser, which may still
+// act on the documents before them. Screen also refuses << as a value without quotes, which the library would drop.
 func Screen(data []byte) ([]*Node, error) {
 	docs, err := Documents(data)
 	if errors.Is(err, errAliases) {
