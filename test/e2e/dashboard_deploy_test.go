@@ -41,9 +41,9 @@ func TestDashboardDeploys(t *testing.T) {
 	b.deployExampleFile(brain)
 	b.rollWikiDataBack(brain)
 	b.leaveDuringRemoval(brain)
-	b.chooseAmongSetsAndFiles(brain)
 
 	b.logIn(admin)
+	b.chooseAmongSetsAndFiles(brain)
 	b.open("/projects/wiki/settings")
 	b.click("Change permissions: Editors")
 	b.clickOn("the permission", "document.querySelectorAll('dialog [name=ports]')")
