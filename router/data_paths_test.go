@@ -96,6 +96,7 @@ func dataPathTests() map[string]func(*testing.T) {
 		"LargeBodiesAreStreamed":       TestLargeBodiesAreStreamed,
 		"BothDirectionsAtOnce":         TestBothDirectionsAtOnce,
 		"EarlyAnswer":                  TestResponseBeforeEndOfUpload,
+		"EarlyReset":                   TestResponseBeforeResetOfUpload,
 		"EarlyError":                   TestErrorBeforeEndOfUpload,
 		"Trailers":                     TestTrailers,
 		"EarlyHints":                   TestEarlyHints,

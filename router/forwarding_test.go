@@ -417,6 +417,31 @@ func TestResponseBeforeEndOfUpload(t *testing.T) {
 	}
 }
 
+// The instance closes its connection with unread data, which resets it while the router is still writing.
+func TestResponseBeforeResetOfUpload(t *testing.T) {
+	s := startInstance(t, "", func(w http.ResponseWriter, req *http.Request) {
+		io.CopyN(io.Discard, req.Body, 100_000)
+		conn, _, _ := http.NewResponseController(w).Hijack()
+		io.WriteString(conn, "HTTP/1.1 413 Too Large\r\nContent-Length: 9\r\n\r\ntoo large")
+		conn.Close()
+	})
+
+	ln, _ := serveTable(t, tableFor("web", addr(s)))
+	upload := "POST / HTTP/1.1\r\nHost: web.lab\r\nContent-Length: 4000000\r\n\r\n" + strings.Repeat("x", 4_000_000)
+	for range 30 {
+		c := dial(t, ln)
+		go io.WriteString(c, upload)
+		res, err := http.ReadResponse(bufio.NewReader(c), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if body, err := io.ReadAll(res.Body); res.StatusCode != 413 || string(body) != "too large" {
+			t.Fatalf("got %s with %q, %v; want the instance's 413", res.Status, body, err)
+		}
+		c.Close()
+	}
+}
+
 func TestErrorBeforeEndOfUpload(t *testing.T) {
 	s := startInstance(t, "", func(w http.ResponseWriter, _ *http.Request) {
 		conn, _, _ := http.NewResponseController(w).Hijack()

@@ -38,11 +38,51 @@ func (d *dialer) DialContext(ctx context.Context, network, addr string) (net.Con
 // otherwise their ports couldn't be used for a minute, and a busy router would run out of ports.
 func (d *dialer) dialOnce(ctx context.Context, network, addr string) (net.Conn, error) {
 	conn, err := d.DialContext(ctx, network, addr)
-	if tcp, ok := conn.(*net.TCPConn); ok && err == nil {
-		_ = tcp.SetLinger(0) // fails only if the connection is broken, as the request will show
+	tcp, ok := conn.(*net.TCPConn)
+	if !ok || err != nil {
+		return conn, err
 	}
-	return conn, err
+
+	_ = tcp.SetLinger(0) // fails only if the connection is broken, as the request will show
+	return &uploadConn{halfCloser: tcp, readingEnded: make(chan struct{})}, nil
 }
+
+// A halfCloser is a net.TCPConn without ReadFrom, which would bypass the Write of an uploadConn.
+type halfCloser interface {
+	net.Conn
+	CloseWrite() error
+}
+
+// An uploadConn holds back a failed write until there is nothing more to read. An instance that rejects an upload often responds and
+// then resets the connection, and http.Transport drops a response that it hasn't read by the time a write fails.
+type uploadConn struct {
+	halfCloser
+	readingEnded chan struct{}
+	endOnce      sync.Once
+}
+
+func (c *uploadConn) Write(p []byte) (int, error) {
+	n, err := c.halfCloser.Write(p)
+	if err != nil {
+		<-c.readingEnded
+	}
+	return n, err
+}
+
+func (c *uploadConn) Read(p []byte) (int, error) {
+	n, err := c.halfCloser.Read(p)
+	if err != nil {
+		c.endReading()
+	}
+	return n, err
+}
+
+func (c *uploadConn) Close() error {
+	c.endReading()
+	return c.halfCloser.Close()
+}
+
+func (c *uploadConn) endReading() { c.endOnce.Do(func() { close(c.readingEnded) }) }
 
 // closeUnresponsive closes connections to unresponsive hosts. It also removes
 // connections from the list that were closed elsewhere.
