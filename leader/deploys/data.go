@@ -342,22 +342,34 @@ func (r *Runner) restoreData(ctx context.Context, l *runningRelease, p rollback,
 // restartTimeout is how long a rollback waits for the apps that it has restarted on their restored volumes.
 const restartTimeout = 2 * time.Minute
 
-// awaitRestored waits until those of apps that write data are back. They may have no rollout to wait for, as a database usually
-// keeps its revision. One that isn't back only gets a warning, because an undo would let the later version migrate the data again.
-func (r *Runner) awaitRestored(ctx context.Context, l *runningRelease, apps []string) {
+// awaitRestored waits for the apps that write data, if the release has restored that. They may have no rollout to wait for, as a database
+// usually keeps its revision. One that doesn't come back only gets a warning, because an undo would let the later version migrate the
+// data again. The only error is the end of the term, after which the next leader goes on waiting.
+func (r *Runner) awaitRestored(ctx context.Context, l *runningRelease) error {
+	rec := l.record()
+	if !rec.RestoredData {
+		return nil
+	}
+
 	ctx, cancel := context.WithTimeout(ctx, restartTimeout)
 	defer cancel()
 
-	for _, name := range apps {
+	for _, name := range rec.Members {
 		isBack := false
 		judge := func(_ string, now app.Status) (bool, error) {
 			isBack = !now.App.WritesData() || now.IsBack()
 			return isBack || slices.ContainsFunc(now.Instances, app.Instance.Failed), nil
 		}
-		if err := rollout.Await(ctx, r.cfg.Apps, judge, name); err != nil || !isBack {
+
+		_ = rollout.Await(ctx, r.cfg.Apps, judge, name) // isBack tells
+		if err := context.Cause(r.term); err != nil {
+			return err
+		}
+		if !isBack {
 			l.printf("warning: %s isn't ready with the restored data yet: 'ltc explain %[1]s' says why", name)
 		}
 	}
+	return nil
 }
 
 // describeRestore returns the lines that say which data has gone back.

@@ -168,8 +168,8 @@ func (r *Runner) goBack(ctx context.Context, l *runningRelease, p rollback) erro
 		return err
 	}
 
-	if p.RestoreData {
-		r.awaitRestored(ctx, l, p.target.Members)
+	if err := r.awaitRestored(ctx, l); err != nil {
+		return err
 	}
 	r.reportPages(ctx, l)
 	return nil

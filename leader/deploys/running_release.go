@@ -232,7 +232,11 @@ func (r *Runner) resume(rec record) error {
 		case isOfLeader && r.confirmRestore(l) && l.seal().isComplete(rec):
 			resumed()
 			l.endTurn()
-			r.conclude(l, r.awaitVerdict(ctx, l.seal()))
+			verdict := r.awaitVerdict(ctx, l.seal())
+			if verdict == nil {
+				verdict = r.awaitRestored(ctx, l)
+			}
+			r.conclude(l, verdict)
 			return
 		}
 

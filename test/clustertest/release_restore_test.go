@@ -185,40 +185,51 @@ func (s *migratingShop) expectVersion(revision uint64, schema string) {
 func TestRestoreWaitsForADatabaseThatKeepsItsRevision(t *testing.T) {
 	tier.Integration(t)
 	needs.Btrfs(t)
-	clustertest.Virtual(t, func(t *testing.T) {
-		s := newMigratingShop(t)
-		file := `name: shop
+	runVirtual(t, "one leader", func(t *testing.T) { testRestoreWaitsForADatabase(t, false) })
+	runVirtual(t, "a new leader", func(t *testing.T) { testRestoreWaitsForADatabase(t, true) })
+}
+
+func testRestoreWaitsForADatabase(t *testing.T, leaderChanges bool) {
+	s := newMigratingShop(t)
+	file := `name: shop
 volumes: {data: {}}
 services:
   db: {image: cluster/shop/web, command: [database], expose: [8080], volumes: ["data:/data"], healthcheck: {test: [CMD, sleep, "20"]}}
   web: {image: cluster/shop/web, expose: [8080], environment: ["VERSION=${WEB:-}"], depends_on: [db]}
 `
-		must(0, os.WriteFile(filepath.Join(s.dir, "compose.yaml"), []byte(file), 0o600))(t)
-		must(0, s.up(nil))(t)
-		s.Wait("the database is ready", func() bool { return s.Status("db.shop").IsBack() })
+	must(0, os.WriteFile(filepath.Join(s.dir, "compose.yaml"), []byte(file), 0o600))(t)
+	must(0, s.up(nil))(t)
+	s.Wait("the database is ready", func() bool { return s.Status("db.shop").IsBack() })
 
-		web := s.Status("web.shop").App
-		web.Env["BY_HAND"] = "1"
-		web = must(s.UpdateApp(t.Context(), web, app.RolloutOptions{}, false))(t)
-		s.Wait("the update runs", func() bool { return s.Status("web.shop").RunningRevision(web.Revision) == 1 })
-		time.Sleep(time.Minute)
-		must(0, s.up(map[string]string{"WEB": "new"}))(t)
+	web := s.Status("web.shop").App
+	web.Env["BY_HAND"] = "1"
+	web = must(s.UpdateApp(t.Context(), web, app.RolloutOptions{}, false))(t)
+	s.Wait("the update runs", func() bool { return s.Status("web.shop").RunningRevision(web.Revision) == 1 })
+	time.Sleep(time.Minute)
+	must(0, s.up(map[string]string{"WEB": "new"}))(t)
 
-		_, err := s.RollBackProject(t.Context(), app.ProjectRollback{Project: "shop", Release: 2, RestoreData: true})
-		if err == nil || !strings.Contains(err.Error(), "'ltc rollback --project shop 1 --restore-data'") {
-			t.Fatalf("the data of a change by hand: got %v", err)
-		}
+	_, err := s.RollBackProject(t.Context(), app.ProjectRollback{Project: "shop", Release: 2, RestoreData: true})
+	if err == nil || !strings.Contains(err.Error(), "'ltc rollback --project shop 1 --restore-data'") {
+		t.Fatalf("the data of a change by hand: got %v", err)
+	}
 
-		// The site goes back first, as after a failed deploy, so that the restore has no rollout to wait for.
-		d := must(s.RollBackProject(t.Context(), app.ProjectRollback{Project: "shop", Release: 1}))(t)
-		expectDeploy(t, s.Client, d, app.ReleaseSucceeded, "")
-		d = must(s.RollBackProject(t.Context(), app.ProjectRollback{Project: "shop", Release: 1, RestoreData: true}))(t)
-		expectDeploy(t, s.Client, d, app.ReleaseSucceeded, "from before release 3")
-		if db := s.Status("db.shop"); !db.IsBack() {
-			t.Errorf("the rollback has ended before the database is ready: %+v", db.Instances)
-		}
-		if env := s.Status("web.shop").App.Env; env["BY_HAND"] != "1" || env["VERSION"] != "" {
-			t.Errorf("the site has the variables %v", env)
-		}
-	})
+	// The site goes back first, as after a failed deploy, so that the restore has no rollout to wait for.
+	d := must(s.RollBackProject(t.Context(), app.ProjectRollback{Project: "shop", Release: 1}))(t)
+	expectDeploy(t, s.Client, d, app.ReleaseSucceeded, "")
+	d = must(s.RollBackProject(t.Context(), app.ProjectRollback{Project: "shop", Release: 1, RestoreData: true}))(t)
+	if leaderChanges {
+		s.Wait("the database starts", func() bool { return slices.ContainsFunc(s.Status("db.shop").Instances, app.Instance.AwaitsReadiness) })
+		time.Sleep(5 * time.Second)
+		s.Brain.Stop()
+		s.Brain.Start()
+	}
+	if d = must(s.FollowRelease(t.Context(), d.ID, func(string) {}))(t); d.State != app.ReleaseSucceeded || !d.RestoredData {
+		t.Fatalf("the rollback has ended as %+v", d)
+	}
+	if db := s.Status("db.shop"); !db.IsBack() {
+		t.Errorf("the rollback has ended before the database is ready: %+v", db.Instances)
+	}
+	if env := s.Status("web.shop").App.Env; env["BY_HAND"] != "1" || env["VERSION"] != "" {
+		t.Errorf("the site has the variables %v", env)
+	}
 }
