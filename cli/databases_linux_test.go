@@ -42,7 +42,7 @@ func TestDatabaseCommands(t *testing.T) {
 		{"!ltc service shell db", "db isn't running"},
 		{"!ltc service add db --tag sql", "db is the name of a database"},
 		{"!ltc db show nothing", `database "nothing" not found`},
-		{"ltc create own IMAGE --volume data:/data --instances 0; ltc volume snapshots own; ltc volume backups", ""},
+		{"ltc create own IMAGE --volume data:/data; ltc volume snapshots own; ltc volume backups", ""},
 		{"!ltc db restore own --at 1m", "own is an app with volumes, not a managed database"},
 		{"!ltc db bind web nothing", `database "nothing" not found`},
 
