@@ -9064,7 +9064,7 @@ components:
         - `none`: no certificate matches the host.
         - `off`: the router doesn't serve HTTPS.
       type: string
-      enum: [file, acme, lattice, none, "off"]
+      enum: [file, acme, lattice, none, 'off']
     Change:
       description: A Change is a setting in which two apps differ. The texts never contain secrets.
       type: object
@@ -13973,7 +13973,7 @@ components:
       description: RecoverySettings change the point-in-time recovery of a managed database.
       type: object
       properties:
-        "on":
+        'on':
           description: turning it off deletes the archive.
           type: boolean
         max_mb:

@@ -343,7 +343,7 @@ func (e *NoServiceError) Unwrap() error { return app.ErrInvalid }
 func silenceLoader() { logrus.SetOutput(io.Discard) }
 
 func loaderError(err error) error {
-	return app.Invalid("%s", loaderMessages.Replace(strings.TrimSpace(err.Error())))
+	return app.Invalid("%s", loaderMessages.Replace(strings.TrimSpace(yaml.Reword(err))))
 }
 
 func (l *projectLoader) options(details types.ConfigDetails) []func(*loader.Options) {

@@ -143,6 +143,19 @@ func TestFilesThatTheLoaderDoesNotGet(t *testing.T) {
 	}
 }
 
+func TestSyntaxErrorsNameTheLine(t *testing.T) {
+	for text, want := range map[string]string{
+		"services:\n  web: a: b\n":                "compose.yaml: line 2: mapping values are not allowed",
+		"services:\n  web: \"a\n  db: b\n\n":      "compose.yaml: line 2: found unexpected end of stream",
+		"services:\n  web:\n    image: x\n db: 1": "compose.yaml: line 4: did not find expected key",
+	} {
+		files := []compose.File{{Name: "compose.yaml", Content: []byte(text)}}
+		if _, err := compose.Load(t.Context(), nil, t.TempDir(), files, nil); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%q: got %v, want %q", text, err, want)
+		}
+	}
+}
+
 // Strict parsers refuse these forms, but files in use have them, and so have the sources that earlier versions stored.
 func TestLenientYAML(t *testing.T) {
 	for text, want := range map[string][]string{

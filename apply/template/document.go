@@ -26,7 +26,7 @@ const (
 func parseDocument(text string) (*yaml.Node, error) {
 	var document yaml.Node
 	if err := yaml.Unmarshal([]byte(text), &document); err != nil {
-		return nil, fmt.Errorf("its Compose file is invalid: %w", err)
+		return nil, fmt.Errorf("its Compose file is invalid: %s", yamlfile.Reword(err))
 	}
 	if len(document.Content) == 0 {
 		return nil, errors.New("it has no Compose file")

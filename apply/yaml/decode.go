@@ -419,3 +419,18 @@ func syntaxError(err error, data []byte) error {
 	}
 	return app.Invalid("line %d: invalid YAML or JSON: check the indentation and quotes", line)
 }
+
+// Reword returns the text of an error from another user of the YAML library. A syntax error in it reads "line 2: what is wrong",
+// instead of naming the library's stages.
+func Reword(err error) string {
+	invalid, ok := errors.AsType[*yaml.LoadError](err)
+	if !ok || invalid.Mark.Line == 0 {
+		return err.Error()
+	}
+
+	line := invalid.Mark.Line
+	if invalid.Stage == yaml.ScannerStage {
+		line = cmp.Or(invalid.ContextMark.Line, line) // where the value begins
+	}
+	return strings.Replace(err.Error(), invalid.Error(), fmt.Sprintf("line %d: %s", line, invalid.Message), 1)
+}
