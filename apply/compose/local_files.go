@@ -65,7 +65,7 @@ func (l *loadedFiles) watch(reader *safefs.Reader, casts map[tree.Path]interpola
 // check returns an error if the loader must not go on to open files.
 func (l *loadedFiles) check(reader *safefs.Reader, files []manifest.LocalFile) error {
 	if len(l.dirs) > maxDirectories {
-		return fmt.Errorf("include and extends lead to more than %d directories: use fewer, or avoid symbolic links", maxDirectories)
+		return fmt.Errorf("include and extends refer to more than %d directories: use fewer, or avoid symbolic links", maxDirectories)
 	}
 
 	for _, f := range files {
