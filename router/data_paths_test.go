@@ -97,6 +97,7 @@ func dataPathTests() map[string]func(*testing.T) {
 		"BothDirectionsAtOnce":         TestBothDirectionsAtOnce,
 		"EarlyAnswer":                  TestResponseBeforeEndOfUpload,
 		"EarlyReset":                   TestResponseBeforeResetOfUpload,
+		"CutDuringUpload":              TestResetCutsResponseDuringUpload,
 		"EarlyError":                   TestErrorBeforeEndOfUpload,
 		"Trailers":                     TestTrailers,
 		"EarlyHints":                   TestEarlyHints,

@@ -3,8 +3,10 @@ package router_test
 import (
 	"bufio"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -66,6 +68,45 @@ func TestResponseBeforeResetOfUpload(t *testing.T) {
 		}
 		if body, err := io.ReadAll(res.Body); res.StatusCode != 413 || string(body) != "too large" {
 			t.Fatalf("got %s with %q, %v; want the instance's 413", res.Status, body, err)
+		}
+		c.Close()
+	}
+}
+
+// A response without a length is only complete if the instance closes the connection in order, even if an upload is in progress.
+func TestResetCutsResponseDuringUpload(t *testing.T) {
+	arrived := make(chan struct{})
+	s := startInstance(t, "", func(w http.ResponseWriter, req *http.Request) {
+		conn, _, _ := http.NewResponseController(w).Hijack()
+		defer conn.Close()
+		io.CopyN(io.Discard, conn, 100_000)
+		io.WriteString(conn, "HTTP/1.0 200 OK\r\n\r\nhalf")
+		<-arrived
+		if req.URL.Path == "/whole" {
+			conn.(*net.TCPConn).CloseWrite()
+			<-arrived
+		}
+	})
+	defer close(arrived)
+
+	ln, _ := serveTable(t, tableFor("web", addr(s)))
+	rest := " HTTP/1.1\r\nHost: web.lab\r\nContent-Length: 32000000\r\n\r\n" + strings.Repeat("x", 32_000_000)
+	for _, path := range slices.Repeat([]string{"/cut", "/whole"}, 10) {
+		c := dial(t, ln)
+		go io.Copy(c, io.MultiReader(strings.NewReader("POST "+path), strings.NewReader(rest)))
+		res, err := http.ReadResponse(bufio.NewReader(c), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		arrived <- struct{}{}
+		body, err := io.ReadAll(res.Body)
+		isWhole := path == "/whole"
+		if (err == nil) != isWhole {
+			t.Fatalf("%s: got %q, %v", path, body, err)
+		}
+		if isWhole {
+			arrived <- struct{}{}
 		}
 		c.Close()
 	}

@@ -23,6 +23,7 @@ type requestBody struct {
 
 	forwarding bool  // there is more to receive or to send
 	failed     bool  // the instance doesn't take the rest
+	sawReset   bool  // a write got the reset of the instance's connection, so a read only gets EOF
 	received   bool  // nothing more comes from the client
 	left       int64 // not yet received, if the length is known
 	chunks     message.ChunkedParser
@@ -65,7 +66,7 @@ func (l *eventLoop) forwardBody(c *clientConn) {
 		if len(b.unsent) > 0 {
 			n, errno := send(c.upstream.fd, b.unsent)
 			if errno != 0 {
-				l.bodyFailed(c)
+				l.bodyFailed(c, errno)
 				return
 			}
 
@@ -110,7 +111,7 @@ func (l *eventLoop) readBody(c *clientConn) {
 		case received == 0:
 			l.bodyEnded(c, errno != 0)
 		case errno != 0:
-			l.bodyFailed(c)
+			l.bodyFailed(c, errno)
 		default:
 			b.left -= int64(received)
 			b.received = b.left == 0
@@ -153,7 +154,7 @@ func (l *eventLoop) sendBodyPart(c *clientConn, p []byte) {
 	}
 	n, errno := send(c.upstream.fd, p)
 	if errno != 0 {
-		l.bodyFailed(c)
+		l.bodyFailed(c, errno)
 	} else if n < len(p) {
 		c.body.unsent = append([]byte(nil), p[n:]...)
 	}
@@ -171,7 +172,8 @@ func (l *eventLoop) bodyEnded(c *clientConn, failed bool) {
 
 // bodyFailed is called when the instance doesn't take the rest of the body. It may have
 // responded nevertheless.
-func (l *eventLoop) bodyFailed(c *clientConn) {
+func (l *eventLoop) bodyFailed(c *clientConn, errno unix.Errno) {
+	c.body.sawReset = errno == unix.ECONNRESET
 	c.body.forwarding = false
 	c.body.failed = true
 	c.body.unsent = nil

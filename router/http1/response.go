@@ -68,7 +68,7 @@ func (l *eventLoop) readResponse(c *clientConn) (more bool) {
 			l.attemptFailed(c, errno)
 		}
 		return false
-	case errno == 0 && c.response.framing == framingClose:
+	case errno == 0 && c.response.framing == framingClose && !c.body.sawReset:
 		return l.endOfStream(c)
 	default:
 		l.abortResponse(c)

@@ -1,7 +1,10 @@
 package httpproxy
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"io"
 	"net"
 	"sync"
 	"syscall"
@@ -50,6 +53,7 @@ func (d *dialer) dialOnce(ctx context.Context, network, addr string) (net.Conn, 
 // A halfCloser is a net.TCPConn without ReadFrom, which would bypass the Write of an uploadConn.
 type halfCloser interface {
 	net.Conn
+	syscall.Conn
 	CloseWrite() error
 }
 
@@ -59,22 +63,49 @@ type uploadConn struct {
 	halfCloser
 	readingEnded chan struct{}
 	endOnce      sync.Once
+
+	writing sync.Mutex // held during a write, and guards reset
+	reset   error      // the error of the write that noticed a reset
 }
 
 func (c *uploadConn) Write(p []byte) (int, error) {
+	c.writing.Lock()
 	n, err := c.halfCloser.Write(p)
+	if errors.Is(err, syscall.ECONNRESET) {
+		c.reset = err
+	}
+	c.writing.Unlock()
+
 	if err != nil {
 		<-c.readingEnded
 	}
 	return n, err
 }
 
+// Read doesn't take a reset for the end of a response. The kernel reports a reset only once, so if a write gets it, a read gets EOF.
 func (c *uploadConn) Read(p []byte) (int, error) {
 	n, err := c.halfCloser.Read(p)
+	if err == io.EOF && !c.isConnected() { // so a write can't block
+		c.writing.Lock()
+		err = cmp.Or(c.reset, err)
+		c.writing.Unlock()
+	}
+
 	if err != nil {
 		c.endReading()
 	}
 	return n, err
+}
+
+// isConnected reports whether at least one direction is still open.
+func (c *uploadConn) isConnected() (connected bool) {
+	if raw, err := c.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { // fails only after Close
+			_, err := syscall.Getpeername(int(fd))
+			connected = err == nil
+		})
+	}
+	return connected
 }
 
 func (c *uploadConn) Close() error {
