@@ -67,6 +67,12 @@ func (l LogLine) IsAccess() bool { return l.Stream == Platform && l.Source == So
 // dropped.
 func (l LogLine) IsDropNotice() bool { return l.Stream == Platform && l.Source == SourceLog }
 
+// IsBacklogNotice reports whether l is the notice that ends a search while the brain can't store new lines. It isn't stored, and stands
+// for no known lines, so its ID and Seq are 0.
+func (l LogLine) IsBacklogNotice() bool {
+	return l.IsDropNotice() && l.GUID == "" && l.ID == 0 && l.Seq == 0
+}
+
 // A LogFilter selects the log lines that meet every condition. The zero value selects all lines.
 type LogFilter struct {
 	Since, Until time.Time  // At is Since or later, and before Until; zero: no limit

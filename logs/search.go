@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"lattice/app"
 )
@@ -13,6 +14,7 @@ import (
 // by time, oldest first; a container's lines are always in the order of writing. fn may keep the slice.
 //
 // If the search reaches back to lines that were deleted or are damaged, a line of app.SourceLog without a GUID says so.
+// Another such line ends the search if new lines can't be written; see app.LogLine.IsBacklogNotice.
 // The error is app.ErrInvalid for a bad q.Grep, or comes from fn, ctx or the disk.
 func (s *Store) Search(ctx context.Context, q app.LogQuery, n int, fn func([]app.LogLine) error) error {
 	m, err := newMatcher(q.LogFilter)
@@ -35,7 +37,39 @@ func (s *Store) Search(ctx context.Context, q app.LogQuery, n int, fn func([]app
 			return err
 		}
 	}
-	return sc.send(ctx, oldestFirst, from, fn)
+	if err := sc.send(ctx, oldestFirst, from, fn); err != nil {
+		return err
+	}
+
+	if l, ok := s.backlogNotice(q, m); ok {
+		return fn([]app.LogLine{l})
+	}
+	return nil
+}
+
+// backlogTimeout is how long a failed write counts. Senders retry sooner, so after that, nothing is waiting to be written.
+const backlogTimeout = 2 * time.Minute
+
+// backlogNotice returns a notice if lines in the time of q may be waiting at their senders, because the last write has failed.
+// The notice has the name of an app that q selects, if the Store knows any.
+func (s *Store) backlogNotice(q app.LogQuery, m *matcher) (app.LogLine, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	isFailing := s.stats.Err != nil && time.Since(s.failedAt) < backlogTimeout
+	reachesPresent := m.until > unixNano(time.UnixMicro(int64(s.last)))
+	if !isFailing || !reachesPresent || !m.matchesSource(app.SourceLog) {
+		return app.LogLine{}, false
+	}
+
+	first := ""
+	for name := range s.apps {
+		if q.Apps(name) && (first == "" || name < first) {
+			first = name
+		}
+	}
+	const text = "newer lines may be missing until the brain can write to its disk again: 'ltc doctor' checks the disk"
+	return notice(first, 0, unixNano(time.Now()), text), true
 }
 
 // Tail returns the latest n lines of an app, using Search.

@@ -49,6 +49,7 @@ type Store struct {
 	followers map[*follower]bool
 	last      uint64 // ID of the latest line: its arrival in microseconds since 1970, or a bit more
 	stats     Stats
+	failedAt  time.Time // of stats.Err
 	sealed    []sealedHead
 	resumed   chan struct{} // closed by Resume; nil: not paused
 	fitted    int64         // stats.Bytes when the disk last had room
@@ -250,6 +251,7 @@ func (s *Store) appendBlock(cell string, lines []app.LogLine, accept acceptFunc)
 	if b.Lines > 0 {
 		s.stats.Err = s.write(a, b)
 		if s.stats.Err != nil {
+			s.failedAt = now
 			return s.stats.Err
 		}
 		s.last = max(s.last, b.LastID)

@@ -236,6 +236,46 @@ func TestFailedWriteCanBeRepeated(t *testing.T) {
 	}
 }
 
+func TestSearchSaysThatWritesFail(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		s := logstest.OpenDir(t, dir, logs.Retention{})
+		add(t, s, noise("quiet", 1, 1)...)
+		before := time.Now()
+		if err := os.WriteFile(filepath.Join(dir, "web.log"), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		if s.Append(lines("a", 1, 2)) == nil {
+			t.Fatal("got no error")
+		}
+
+		hasNotice := func(filter app.LogFilter) (found bool) {
+			q := app.LogQuery{LogFilter: filter, Apps: func(name string) bool { return name == "quiet" }, Position: s.Last()}
+			err := s.Search(t.Context(), q, -1, func(got []app.LogLine) error {
+				last := got[len(got)-1]
+				found = last.IsBacklogNotice() && last.App == "quiet"
+				return nil
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return found
+		}
+		if !hasNotice(app.LogFilter{}) || !hasNotice(app.LogFilter{Grep: "nothing has this"}) {
+			t.Error("a search up to now has no notice")
+		}
+		if hasNotice(app.LogFilter{Until: before}) || hasNotice(app.LogFilter{Sources: []string{app.SourceApp}}) {
+			t.Error("a search of the past, or of another source, has the notice")
+		}
+
+		time.Sleep(time.Hour)
+		if hasNotice(app.LogFilter{}) {
+			t.Error("the notice stays although nobody tries to write")
+		}
+	})
+}
+
 func TestDamageIsReported(t *testing.T) {
 	for name, offset := range map[string]int64{"header": 30, "payload": 100_000} {
 		dir := t.TempDir()

@@ -36,6 +36,7 @@ type Summarizer struct {
 	untimed    bool // lines have no duration
 	evicted    int  // requests of the paths that were dropped to make room
 	lostLines  bool // lines were deleted or lost, and nobody knows how many of them were requests
+	backlog    bool // the brain can't store new lines
 }
 
 type pathKey struct{ app, method, pattern string }
@@ -86,6 +87,8 @@ func (s *Summarizer) addNotice(l app.LogLine) {
 	first, _, _ := strings.Cut(l.Text, " ")
 	n, err := strconv.ParseUint(first, 10, 31)
 	switch {
+	case l.IsBacklogNotice():
+		s.backlog = true
 	case isRouters && err == nil:
 		s.unlogged += int(n)
 	case isRouters || l.GUID == "":
@@ -192,6 +195,7 @@ func (s *Summarizer) gaps(timedOut bool) []string {
 	add(timedOut && s.last.IsZero(), "The search took too long, and has found no request yet. Choose a shorter time range.")
 	add(timedOut && !s.last.IsZero(), "The search took too long, and stopped at %s. Choose a shorter time range.",
 		s.last.UTC().Format("2006-01-02 15:04:05 UTC"))
+	add(s.backlog, "The newest requests may be missing, because the brain can't write to its disk. It may be full.")
 	add(s.lostLines, "Some log lines of this time are no longer kept.")
 	add(s.unlogged > 0, "The log lacks %s, because there were too many at once or the brain was away.", human.Count(s.unlogged, "request"))
 	add(s.evicted > 0, "There are too many different paths, so the lists leave out %s to rare ones.", human.Count(s.evicted, "request"))

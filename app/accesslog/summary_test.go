@@ -18,7 +18,7 @@ func request(name, path string, status int, seconds float64) app.LogLine {
 }
 
 func notice(guid, text string) app.LogLine {
-	return app.LogLine{App: "web", GUID: guid, Stream: app.Platform, Source: app.SourceLog, Text: text}
+	return app.LogLine{App: "web", GUID: guid, Seq: 1, Stream: app.Platform, Source: app.SourceLog, Text: text}
 }
 
 func names(paths []app.PathSummary) string {
@@ -32,6 +32,9 @@ func names(paths []app.PathSummary) string {
 func TestSummary(t *testing.T) {
 	forged := request("web", "/forged", 500, 9)
 	forged.Stream = app.Stdout
+
+	backlog := notice("", "newer lines may be missing")
+	backlog.Seq = 0
 
 	type lines = []app.LogLine
 	for name, tt := range map[string]struct {
@@ -53,6 +56,7 @@ func TestSummary(t *testing.T) {
 		"an app's dropped line": {lines: lines{notice("container", "5 lines dropped")}},
 		"a flood":               {lines: lines{notice("rtr.x.1", "70 requests not logged")}, partial: "lacks 70 requests"},
 		"deleted lines":         {lines: lines{notice("", "9 earlier lines were deleted")}, partial: "no longer kept"},
+		"a full disk":           {lines: lines{backlog}, partial: "can't write to its disk"},
 		"a custom format":       {lines: lines{routerLine("web", "GET / 200")}, partial: "1 line in a custom"},
 		"no time":               {timedOut: true, partial: "took too long"},
 		"no durations": {
