@@ -148,6 +148,14 @@ func TestSyntaxErrorsNameTheLine(t *testing.T) {
 		"services:\n  web: a: b\n":                "compose.yaml: line 2: mapping values are not allowed",
 		"services:\n  web: \"a\n  db: b\n\n":      "compose.yaml: line 2: found unexpected end of stream",
 		"services:\n  web:\n    image: x\n db: 1": "compose.yaml: line 4: did not find expected key",
+
+		"services:\n  web:\n    image: x\n\tports: [80]\n":               "compose.yaml: line 4: found a tab character",
+		"services:\n  web:\n    command: |\n      a\n      b\n\tc\n":     "compose.yaml: line 6: found a tab character",
+		"services:\n  web:\n    command: \"a\n      b\n      \\d\"\n":    "compose.yaml: line 5: found unknown escape character",
+		"services:\n  web:\n    image: x\n    ports\n\n    user: root\n": "compose.yaml: line 4: could not find expected ':'",
+		"services:\n  web:\n    image: x\n    user: {{ user }}\n":        "compose.yaml: line 4: a map or a list can't be a key",
+		"services:\n  web:\n    image: x\n    <<: foo\n":                 "compose.yaml: line 4: map merge requires",
+		"# caf\xe9 au lait\nservices:\n  web:\n    image: x\n":           "compose.yaml: byte 7: invalid trailing UTF-8",
 	} {
 		files := []compose.File{{Name: "compose.yaml", Content: []byte(text)}}
 		if _, err := compose.Load(t.Context(), nil, t.TempDir(), files, nil); !strings.Contains(fmt.Sprint(err), want) {

@@ -154,6 +154,7 @@ func LoadConfig(ctx context.Context, src Source, o compose.ConfigOptions) (*comp
 // composeError adds the name of the first file to an error of the loader, unless the error begins with a file's name.
 func composeError(files []compose.File, err error) error {
 	message := strings.TrimPrefix(err.Error(), "validating ")
+	message = strings.TrimPrefix(message, "failed to parse ")
 	if slices.ContainsFunc(files, func(f compose.File) bool { return strings.HasPrefix(message, f.Name+": ") }) {
 		return apply.Fail(apply.BadInput, api.Errorf(err, "%s", message))
 	}

@@ -403,34 +403,3 @@ func (d decoder) listed(all []JSONField) []string {
 	}
 	return names
 }
-
-// syntaxError returns an error with the line number, but without the content of the file.
-func syntaxError(err error, data []byte) error {
-	invalid, ok := errors.AsType[*yaml.LoadError](err)
-	if !ok || invalid.Mark.Line == 0 {
-		return app.Invalid("invalid YAML or JSON")
-	}
-
-	// A missing quote, colon or bracket is noticed later, so the line where its value begins is of more use.
-	line := invalid.Mark.Line
-	isAtEnd := line > bytes.Count(bytes.TrimSuffix(data, []byte("\n")), []byte("\n"))+1
-	if (isAtEnd || invalid.Stage == yaml.ScannerStage) && invalid.ContextMark.Line > 0 {
-		line = invalid.ContextMark.Line
-	}
-	return app.Invalid("line %d: invalid YAML or JSON: check the indentation and quotes", line)
-}
-
-// Reword returns the text of an error from another user of the YAML library. A syntax error in it reads "line 2: what is wrong",
-// instead of naming the library's stages.
-func Reword(err error) string {
-	invalid, ok := errors.AsType[*yaml.LoadError](err)
-	if !ok || invalid.Mark.Line == 0 {
-		return err.Error()
-	}
-
-	line := invalid.Mark.Line
-	if invalid.Stage == yaml.ScannerStage {
-		line = cmp.Or(invalid.ContextMark.Line, line) // where the value begins
-	}
-	return strings.Replace(err.Error(), invalid.Error(), fmt.Sprintf("line %d: %s", line, invalid.Message), 1)
-}

@@ -40,6 +40,7 @@ func TestSyntaxErrorsNameTheLine(t *testing.T) {
 		{"a missing colon", "a: 1\nsecret\nc: 2\n", "line 2: "},
 		{"wrong indentation", "a: 1\nb:\n  c: 1\n secret: 2\n", "line 4: "},
 		{"a tab", "a:\n\tsecret: 1\n", "line 2: "},
+		{"a tab after a value", "a:\n  b: c\n\tsecret: 1\n", "line 3: "},
 		{"an unknown anchor", "a: 1\nb: *secret\n", "line 2: "},
 		{"a missing bracket", "a: 1\nb: [secret\n", "line 2: "},
 		{"a missing comma", "{\n\"a\": \"1\"\n\"secret\": 2\n}\n", "line 3: "},
