@@ -7426,7 +7426,7 @@ components:
         - `port-closed`
         - `requests-failing`
         - `out-of-memory`: the kernel keeps killing processes of an app, or an app has used up its cell's memory.
-        - `machine-lost`: the machine's cell, brain or both are lost.
+        - `machine-lost`: the machine's cell, brain or both are lost, or its cell is disconnected.
         - `disk-full`
         - `disk-failed`: it returns errors or doesn't respond.
         - `memory-full`: of a machine or an app.
@@ -8974,6 +8974,10 @@ components:
         state: {$ref: '#/components/schemas/CellState'}
         slow_until:
           description: '`slow_until` is set while a suspect cell is merely slow, meaning that the cell''s machine still accepts connections. A cell that hasn''t responded by this time is considered dead.'
+          type: string
+          format: date-time
+        disconnected_since:
+          description: '`disconnected_since` is set while a live cell''s reports don''t reach the leader. It''s the time of the last one, or when the leader began to expect one. Such a cell keeps its instances and routes, but gets no changes and no new instances.'
           type: string
           format: date-time
         draining:

@@ -15,7 +15,7 @@ const (
 	AlertClosedPort   AlertRule = "port-closed"
 	AlertRequests     AlertRule = "requests-failing"
 	AlertOutOfMemory  AlertRule = "out-of-memory" // the kernel keeps killing processes of an app, or an app has used up its cell's memory
-	AlertMachineLost  AlertRule = "machine-lost"  // the machine's cell, brain or both are lost
+	AlertMachineLost  AlertRule = "machine-lost"  // the machine's cell, brain or both are lost, or its cell is disconnected
 	AlertDisk         AlertRule = "disk-full"
 	AlertDiskFailed   AlertRule = "disk-failed" // it returns errors or doesn't respond
 	AlertMemory       AlertRule = "memory-full" // of a machine or an app

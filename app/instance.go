@@ -258,6 +258,9 @@ type Cell struct {
 	// SlowUntil is set while a suspect cell is merely slow, meaning that the cell's machine still accepts connections.
 	// A cell that hasn't responded by this time is considered dead.
 	SlowUntil time.Time `json:"slow_until,omitzero"`
+	// DisconnectedSince is set while a live cell's reports don't reach the leader. It's the time of the last one, or when the leader
+	// began to expect one. Such a cell keeps its instances and routes, but gets no changes and no new instances.
+	DisconnectedSince time.Time `json:"disconnected_since,omitzero"`
 	// Draining means that the cell gets no new instances, and existing instances are moved to other cells.
 	Draining         bool          `json:"draining,omitempty"`
 	AllowsPrivileged bool          `json:"allows_privileged,omitempty"` // runs apps with App.Privileged
@@ -287,6 +290,14 @@ type Cell struct {
 
 // Slow reports whether the cell doesn't respond although Lattice is still running there.
 func (c Cell) Slow() bool { return c.State == CellSuspect && !c.SlowUntil.IsZero() }
+
+// IsDisconnected reports whether the cell is alive but doesn't reach the leader.
+func (c Cell) IsDisconnected() bool { return c.State == CellAlive && !c.DisconnectedSince.IsZero() }
+
+// IsSchedulable reports whether the cell takes new instances.
+func (c Cell) IsSchedulable() bool {
+	return c.State == CellAlive && !c.IsDisconnected() && !c.Draining && c.Protocol.IsSupported() && !c.DiskFault.IsBroken()
+}
 
 // InstanceCount is the number of running and starting instances on a cell.
 type InstanceCount struct{ Running, Claimed int }

@@ -287,7 +287,8 @@ func (s *Scheduler) cellsUnchanged(cells []app.Cell) bool {
 func sameCell(a, b app.Cell) bool {
 	return a.State == b.State && a.SlowUntil.Equal(b.SlowUntil) && a.Capacity == b.Capacity && a.Protocol == b.Protocol &&
 		a.Address == b.Address && a.Zone == b.Zone && a.Platform == b.Platform && slices.Equal(a.FloatingAddresses, b.FloatingAddresses) &&
-		a.Version == b.Version && a.AllowsPrivileged == b.AllowsPrivileged && a.RunsRouter == b.RunsRouter && a.SameLabels(&b)
+		a.Version == b.Version && a.AllowsPrivileged == b.AllowsPrivileged && a.RunsRouter == b.RunsRouter && a.SameLabels(&b) &&
+		a.DisconnectedSince.Equal(b.DisconnectedSince)
 }
 
 // allCells adds cells that are in use but missing, and completes each cell from the brain's records and the cell's

@@ -112,6 +112,8 @@ func usageText(used, all int) string {
 
 func cellState(c app.Cell) cmdutil.Field {
 	switch {
+	case c.IsDisconnected():
+		return cmdutil.Styled("DISCONNECTED", cmdutil.Red)
 	case c.State == app.CellAlive && c.DiskFault.Kind != "":
 		return cmdutil.Styled("DISK "+strings.ToUpper(string(c.DiskFault.Kind)), cmdutil.Red)
 	case c.State == app.CellAlive && c.Draining:

@@ -175,6 +175,8 @@ func (v *clusterView) stateStyle(c cell) (lipgloss.Style, string) {
 		return v.warn, "SLOW"
 	case c.State == app.CellSuspect:
 		return v.warn, "SUSPECT"
+	case c.IsDisconnected():
+		return v.bad, "DISCONNECTED"
 	case c.DiskFault.Kind != "":
 		return v.bad, "DISK FAULT"
 	case c.Draining:

@@ -30,7 +30,9 @@ type machine struct {
 	down        map[string][]string // apps by project
 }
 
-func (m *machine) id() string { return "machine/" + m.name }
+func machineAlertID(name string) string { return "machine/" + name }
+
+func (m *machine) id() string { return machineAlertID(m.name) }
 func (m *machine) lost() bool { return m.cell || m.brain }
 
 // isNamedIn reports whether the name of m is a word of text.
@@ -91,7 +93,7 @@ func (d *detector) findMachines() {
 	}
 
 	for _, a := range d.Open {
-		if a.Rule == app.AlertMachineLost {
+		if a.ID == machineAlertID(a.Subject) {
 			get(a.Subject).open = &a
 		}
 	}
@@ -254,6 +256,29 @@ func (d *detector) checkHosts() {
 		for _, f := range d.Findings[brain] {
 			add(brain, f)
 		}
+	}
+}
+
+// checkDisconnected adds the cells that are alive but don't reach the leader. Their apps keep running, so they aren't away.
+func (d *detector) checkDisconnected() {
+	for _, c := range d.Cells {
+		if !c.IsDisconnected() {
+			continue
+		}
+
+		d.add(Condition{
+			Hold: usualHold,
+			Alert: app.Alert{
+				ID:      "disconnected/" + c.ID,
+				Rule:    app.AlertMachineLost,
+				Subject: c.ID,
+				Summary: "cell " + c.ID + " is disconnected",
+				Since:   c.DisconnectedSince,
+				Cause:   explain.Cell(d.facts, c, nil).Summary,
+				Command: program + " explain " + c.ID,
+				Advice:  "This shows what to check on its machine.",
+			},
+		})
 	}
 }
 

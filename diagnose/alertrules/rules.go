@@ -96,6 +96,7 @@ func Detect(in Input) []Condition {
 	d.checkServing()
 	d.checkFailovers()
 	d.checkHosts()
+	d.checkDisconnected()
 	d.checkShortages(withForks)
 	d.checkVolumes()
 	d.checkTasks()

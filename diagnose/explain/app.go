@@ -240,7 +240,13 @@ func (ac appContext) currentStatus() []string {
 	}
 
 	for _, c := range ac.Cells {
-		if c.Slow() && slices.ContainsFunc(ac.status.Instances, func(in app.Instance) bool { return in.Cell == c.ID }) {
+		if !slices.ContainsFunc(ac.status.Instances, func(in app.Instance) bool { return in.Cell == c.ID }) {
+			continue
+		}
+		if c.IsDisconnected() {
+			lines = append(lines, fmt.Sprintf("cell %s is disconnected: the state of its instances may be out of date", c.ID))
+		}
+		if c.Slow() {
 			lines = append(lines, fmt.Sprintf("cell %s is slow: its instances keep their routes and connections, and it has %s left to respond",
 				c.ID, timeUntil(c.SlowUntil, ac.Now)))
 		}

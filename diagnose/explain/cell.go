@@ -97,10 +97,12 @@ func (f Input) diagnoseCell(c app.Cell, here []app.Instance) (well bool, verdict
 		{onItsMachine + "systemctl restart lattice", "restarts Lattice if it's installed as a service"},
 		{onItsMachine + "lattice cell --detach", "starts Lattice if it isn't a service"},
 	}
+	rejoin := Suggestion{
+		onItsMachine + "lattice down, then lattice cell --detach --join ADDRESS", "if it can't find the brain at a new address",
+	}
 	switch {
 	case c.State == app.CellDead:
-		return false, c.ID + " is dead; its instances moved to other cells, unless they need its volumes or lack room", append(look,
-			Suggestion{onItsMachine + "lattice down, then lattice cell --detach --join ADDRESS", "if it can't find the brain at a new address"})
+		return false, c.ID + " is dead; its instances moved to other cells, unless they need its volumes or lack room", append(look, rejoin)
 	case c.Slow():
 		return false, fmt.Sprintf("%s is slow: Lattice is running there but not responding; "+
 			"it keeps its instances for another %s and gets no new ones", c.ID, timeUntil(c.SlowUntil, f.Now)), look[:1]
@@ -110,6 +112,9 @@ func (f Input) diagnoseCell(c app.Cell, here []app.Instance) (well bool, verdict
 		return false, c.ID + " is no longer in the cluster", look
 	case !c.Protocol.IsSupported():
 		return false, c.ID + " can't be managed, because its version of Lattice is too old: " + app.UpgradePath, nil
+	case c.IsDisconnected():
+		return false, c.ID + " is disconnected: it's running, but its reports don't reach the brain. " +
+			"It keeps its instances, but gets no changes and no new ones", append(look[:2:2], rejoin)
 	case c.DiskFault.Kind != "":
 		return false, c.DiskFault.Text(c.ID), []Suggestion{{f.command("volumes"), "shows which volumes are affected, and what to do"}, look[0]}
 	case c.Draining && len(here) == 0:

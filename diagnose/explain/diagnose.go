@@ -13,6 +13,7 @@ import (
 func (ac appContext) diagnose() (well bool, verdict string, next []Suggestion) {
 	a := ac.status.App
 	in := ac.instance
+	cell, _ := ac.cell(in.Cell)
 	switch r := a.Rollout; {
 	case a.Image == "":
 		return true, a.Name + " was removed; its last instances are stopping", nil
@@ -26,6 +27,9 @@ func (ac appContext) diagnose() (well bool, verdict string, next []Suggestion) {
 	case in.Index < 0:
 		return false, "its instances have not been placed yet; this takes less than a second unless the brain has a problem",
 			[]Suggestion{{ac.command("doctor"), "checks the cluster"}}
+	case cell.IsDisconnected():
+		return false, fmt.Sprintf("the cell of %s, %s, is disconnected, so changes don't reach the instance", in.Name(), cell.ID),
+			[]Suggestion{{ac.command("explain %s", cell.ID), "explains what happened to the cell"}}
 	case in.Halted():
 		return true, fmt.Sprintf("%s was ended by a user's signal: %s", in.Name(), in.Reason), []Suggestion{ac.suggestRunAgain()}
 	case in.PausedFor != "":
@@ -366,7 +370,7 @@ func (f Input) suggestCells() []Suggestion {
 		switch {
 		case len(next) == most:
 			return next
-		case c.State != app.CellAlive:
+		case c.State != app.CellAlive, c.IsDisconnected():
 			next = append(next, Suggestion{f.command("explain %s", c.ID), "explains why this cell is not responding"})
 		case c.Draining:
 			next = append(next, Suggestion{f.command("cell undrain %s", c.ID), "allows instances on this cell again"})
@@ -381,7 +385,7 @@ func (ac appContext) suggestSmaller() []Suggestion {
 	a := ac.status.App
 	alive, free := 0, 0
 	for _, c := range ac.Cells {
-		if c.State == app.CellAlive && !c.Draining {
+		if c.State == app.CellAlive && !c.Draining && !c.IsDisconnected() {
 			alive++
 			free = max(free, c.Capacity.MemoryMB-c.Used.MemoryMB)
 		}

@@ -35,7 +35,10 @@ func (a cellsAPI) Report(r wire.CellReport) error {
 	if err == nil && !a.l.allowed(r.Cell) {
 		err = a.Scheduler.Report(wire.CellReport{Cell: r.Cell})
 	}
-	if _, doubted := a.l.inDoubt.LoadAndDelete(r.Cell); doubted {
+
+	_, wasInDoubt := a.l.inDoubt.LoadAndDelete(r.Cell)
+	wasDisconnected := a.l.reports.recordReport(r.Cell, time.Now())
+	if wasInDoubt || wasDisconnected {
 		a.l.cellsChanged.Notify()
 	}
 	return err

@@ -73,6 +73,7 @@ type leader struct {
 	sched        *scheduler.Scheduler
 	cellsChanged notify.Broadcast // sent when cells join, leave or are revoked
 	inDoubt      sync.Map         // time.Time by brain: since when the brain's cell has owed a report, after a failure or the end of a term
+	reports      reportWatchdog
 	routers      *tracker.Routers
 	tunnels      *tracker.Tunnels
 	routesReady  chan struct{} // closed when the routes are complete

@@ -55,7 +55,8 @@ func (l *leader) cells() ([]app.Cell, <-chan struct{}) {
 
 // cellsForPlans is like cells, but marks cells in doubt as suspect. Gossip notices a dead leader later than the other
 // brains do, and never notices a brain that is only cut off from the other brains. An instance with a new volume would
-// wait for such a cell forever. A cell that gossips but misses three reports is left out as dead.
+// wait for such a cell forever. A cell in doubt that gossips but misses three reports is left out as dead. Any other cell
+// whose reports don't arrive is only marked as disconnected.
 func (l *leader) cellsForPlans() (all []app.Cell, changed <-chan struct{}) {
 	cells, changed := l.cells()
 	all = cells[:0]
@@ -72,6 +73,7 @@ func (l *leader) cellsForPlans() (all []app.Cell, changed <-chan struct{}) {
 		all = append(all, c)
 	}
 
+	l.reports.markDisconnected(all, time.Now())
 	return all, changed
 }
 

@@ -126,11 +126,6 @@ func (cc *clusterCapacity) startLimitReached() bool {
 	return cc.MaxStarts > 0 && cc.starting >= cc.MaxStarts
 }
 
-// schedulable reports whether the cell takes new instances.
-func (c *cellCapacity) schedulable() bool {
-	return c.State == app.CellAlive && !c.Draining && c.Protocol.IsSupported() && !c.DiskFault.IsBroken()
-}
-
 // load returns the load of a cell, in which starting instances count 1+startingWeight
 // times. With Options.Pack it is the cell's position, so that the first cell with room is
 // the best.

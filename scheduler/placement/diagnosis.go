@@ -93,6 +93,8 @@ func (cc *clusterCapacity) diagnose(spec *app.App, cells []*cellCapacity) *diagn
 			why = "does not answer|do not answer"
 		case cell.State == app.CellDead:
 			why = "is dead|are dead"
+		case cell.IsDisconnected():
+			why = "is disconnected|are disconnected"
 		case !cell.Protocol.IsSupported():
 			why = "must be upgraded|must be upgraded"
 		case cell.DiskFault.IsBroken():

@@ -28,7 +28,7 @@ func NewExplainer(cells []app.Cell) *Explainer {
 	for i := range cells {
 		c := &cells[i]
 		e.zones[c.ID] = c.Zone
-		if c.State == app.CellAlive && !c.Draining && c.Protocol.IsSupported() && !c.DiskFault.IsBroken() {
+		if c.IsSchedulable() {
 			e.candidates[c.ID] = true
 			e.emptyZones[c.Zone] = 0
 		}

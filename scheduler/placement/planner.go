@@ -226,7 +226,8 @@ func (p *Planner) cellChanged(c app.Cell) bool {
 	cell := p.capacity.byID[c.ID]
 	return cell == nil || cell.State != c.State || cell.Draining != c.Draining || cell.Zone != c.Zone || cell.Capacity != c.Capacity ||
 		cell.Platform != c.Platform || cell.pressure != pressureOf(c.HostStatus, 0) || cell.DiskFault.Kind != c.DiskFault.Kind ||
-		cell.AllowsPrivileged != c.AllowsPrivileged || !cell.SameLabels(&c) || !cell.HostResources.Equal(c.HostResources)
+		cell.AllowsPrivileged != c.AllowsPrivileged || !cell.SameLabels(&c) || !cell.HostResources.Equal(c.HostResources) ||
+		cell.IsDisconnected() != c.IsDisconnected()
 }
 
 // SetImages sets the images that each cell already has.

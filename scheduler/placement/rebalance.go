@@ -78,7 +78,7 @@ func (r *rebalancer) addMovable(state *appState) {
 
 	for i := range state.instances {
 		if inst := &state.instances[i]; inst.Index != i || inst.Replace ||
-			inst.Health != Healthy || state.cells[i] == nil || !state.cells[i].schedulable() {
+			inst.Health != Healthy || state.cells[i] == nil || !state.cells[i].IsSchedulable() {
 			return
 		}
 	}
@@ -148,7 +148,7 @@ func (r *rebalancer) betterCell(state *appState, inst *Instance) (to *cellCapaci
 
 // levelLoad moves instances from the fullest cells to emptier cells.
 func (r *rebalancer) levelLoad() {
-	cells := slices.DeleteFunc(slices.Clone(r.capacity.cells), func(cell *cellCapacity) bool { return !cell.schedulable() })
+	cells := slices.DeleteFunc(slices.Clone(r.capacity.cells), func(cell *cellCapacity) bool { return !cell.IsSchedulable() })
 	byShare := func(inst, y *cellCapacity) int {
 		return cmp.Or(cmp.Compare(inst.reservedLoad(), y.reservedLoad()), cmp.Compare(inst.index, y.index))
 	}

@@ -213,7 +213,7 @@ func (c *cellSelector) newCandidates(spec *app.App, tasks bool) *candidateCells 
 		tasks:            tasks,
 	}
 	for _, cell := range c.capacity.cells {
-		if !cell.schedulable() || spec.UnmetConstraint(cell.Cell) != "" {
+		if !cell.IsSchedulable() || spec.UnmetConstraint(cell.Cell) != "" {
 			continue
 		}
 
@@ -444,7 +444,7 @@ func (c *cellSelector) assign(cell *cellCapacity) {
 func cellsWithImages(cluster *clusterCapacity, byCell map[string][]string) map[string][]*cellCapacity {
 	on := map[string][]*cellCapacity{}
 	for _, id := range slices.Sorted(maps.Keys(byCell)) {
-		if cell := cluster.byID[id]; cell != nil && cell.schedulable() {
+		if cell := cluster.byID[id]; cell != nil && cell.IsSchedulable() {
 			for _, image := range byCell[id] {
 				on[image] = append(on[image], cell)
 			}

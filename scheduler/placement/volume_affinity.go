@@ -185,7 +185,7 @@ func (p *Planner) cellWithVolume(pending pendingInstance, volume app.VolumeKey) 
 	switch {
 	case target == nil || target.State == app.CellDead:
 		return nil, p.volumeCellGone(volume, cell)
-	case target.State == app.CellSuspect:
+	case target.State == app.CellSuspect, target.IsDisconnected():
 		return nil, reject(
 			app.CauseVolume, fmt.Sprintf("its volume %s is on cell %s, which does not answer: it waits for the cell", volume, cell),
 		)

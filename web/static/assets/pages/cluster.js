@@ -121,6 +121,7 @@ export function CellState({ spec }) {
   if (spec.state === 'DEAD') return html`<span class="tag bad">dead</span>`;
   if (spec.slow_until) return html`<span class="tag warn">slow</span>`;
   if (spec.state === 'SUSPECT') return html`<span class="tag warn">not responding</span>`;
+  if (spec.disconnected_since) return html`<span class="tag bad">disconnected</span>`;
   if (spec.disk_fault) return html`<span class="tag bad">disk ${spec.disk_fault.kind}</span>`;
   if (spec.draining) return html`<span class="tag warn">draining</span>`;
   return html`<span class="tag ok">alive</span>`;
