@@ -53,9 +53,14 @@ func TestDashboardLooksAfter(t *testing.T) {
 	}
 }
 
-// looks saves pictures of the page as it is, if SCREENSHOTS names a directory.
+// looks checks the tables of the page on a phone, and saves pictures of the page as it is, if SCREENSHOTS names a directory.
 func (b *browser) looks(name string) {
 	b.t.Helper()
+	defer b.look(1440, 900, "light")
+	b.look(390, 800, "light")
+	b.drawn()
+	b.mustFitTables(name)
+
 	dir := os.Getenv("SCREENSHOTS")
 	if dir == "" {
 		return
@@ -67,7 +72,6 @@ func (b *browser) looks(name string) {
 		b.drawn() // charts follow a frame later
 		b.picture(filepath.Join(dir, name+"-"+kind+".png"))
 	}
-	b.look(1440, 900, "light")
 }
 
 // alerts expects the task report to have failed.

@@ -74,6 +74,16 @@ func (b *browser) paste(selector, text string) {
 		`return document.execCommand('insertText', false, %s); })()`, js(selector), js(text)))
 }
 
+// mustFitTables checks that no table scrolls sideways if it's stacked, or if that would hide the buttons in its last column.
+func (b *browser) mustFitTables(name string) {
+	b.t.Helper()
+	tooWide := eval[[]string](b, `[...document.querySelectorAll('.stacked, table:has(td:last-child button)')]
+		.filter(t => t.scrollWidth > t.parentNode.clientWidth).map(t => t.parentNode.ariaLabel)`)
+	if len(tooWide) > 0 {
+		b.t.Errorf("%s: these tables scroll sideways on a phone: %q", name, tooWide)
+	}
+}
+
 // review checks the page as it is now in light, in dark and on a phone, and saves pictures for `make screenshots`.
 func (b *browser) review(name string) {
 	b.t.Helper()
@@ -91,8 +101,8 @@ func (b *browser) review(name string) {
 		if eval[bool](b, "document.documentElement.scrollWidth > innerWidth") {
 			b.t.Errorf("%s, %s: the page is wider than the window", name, v.kind)
 		}
-		if v.kind == "phone" && eval[bool](b, "[...document.querySelectorAll('.stacked')].some(t => t.scrollWidth > t.parentNode.clientWidth)") {
-			b.t.Errorf("%s: a stacked table scrolls sideways on a phone", name)
+		if v.kind == "phone" {
+			b.mustFitTables(name)
 		}
 		if dir != "" {
 			b.picture(filepath.Join(dir, name+"-"+v.kind+".png"))

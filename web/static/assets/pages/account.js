@@ -28,12 +28,12 @@ function Credentials({ title, about, empty, add, list, columns, remove }) {
     ${list?.length === 0 && empty}
     ${
       list?.length > 0 &&
-      html`<${Table} label=${title} columns=${[...Object.keys(columns), html`<span class="sr">Actions</span>`]}>
+      html`<${Table} label=${title} stacked columns=${[...Object.keys(columns), html`<span class="sr">Actions</span>`]}>
         ${list.map(
           (item) =>
             html`<tr>
-              ${Object.values(columns).map((cell) => html`<td>${cell(item)}</td>`)}
-              <td class="right">
+              ${Object.entries(columns).map(([name, cell], i) => html`<td data-label=${i ? name : null}>${cell(item)}</td>`)}
+              <td class="right actions">
                 <button class="quiet danger" aria-label=${'Remove ' + item.name} onClick=${() => remove(item)}>
                   Remove
                 </button>

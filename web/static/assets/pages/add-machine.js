@@ -94,9 +94,9 @@ function OpenToken({ token, done }) {
   const kind = token.brain ? 'brain' : 'cell';
   return html`<tr>
     <td><code>${token.id}</code></td>
-    <td>${token.uses ? count(token.uses - token.used, kind) : 'any number of cells'}</td>
-    <td>${moment(token.expires_at)}</td>
-    <td class="right">
+    <td data-label="Admits">${token.uses ? count(token.uses - token.used, kind) : 'any number of cells'}</td>
+    <td data-label="Expires">${moment(token.expires_at)}</td>
+    <td class="right actions">
       <button class="quiet danger" aria-label=${'Revoke ' + token.id} onClick=${revoke}>Revoke</button>
     </td>
   </tr>`;
@@ -117,6 +117,7 @@ function Steps() {
       html`<${Section} title="Open join tokens" sub="Anybody who has one of these can add a machine.">
         <${Table}
           label="Open join tokens"
+          stacked
           columns=${['ID', 'Admits', 'Expires', html`<span class="sr">Actions</span>`]}
         >
           ${open.map((t) => html`<${OpenToken} key=${t.id} token=${t} done=${reload} />`)}

@@ -159,8 +159,10 @@ function Receiver({ r, done }) {
   return html`<tr>
     <td><b>${r.name}</b>${r.problem && html`<div class="small bad">${r.problem}</div>`}</td>
     <td class="mono">${r.url}</td>
-    <td class="nowrap">${r.heartbeat ? 'a heartbeat' : r.project ? `alerts of ${r.project}` : 'all alerts'}</td>
-    <td class="right nowrap">
+    <td class="nowrap" data-label="Gets">
+      ${r.heartbeat ? 'a heartbeat' : r.project ? `alerts of ${r.project}` : 'all alerts'}
+    </td>
+    <td class="right nowrap actions">
       ${
         mayManage(r) &&
         html`<button class="quiet" aria-label=${'Test ' + r.name} onClick=${test}>Test</button>
@@ -175,9 +177,9 @@ function Silence({ s, done }) {
   const end = () => call('DELETE', `/silences/${encodeURIComponent(s.id)}`).then(done, (e) => toast(e.message));
   return html`<tr>
     <td><b>${s.match || 'all alerts'}</b>${s.project && ` in ${s.project}`}</td>
-    <td class="nowrap">${moment(s.until)}</td>
-    <td>${s.user}${s.reason && ': ' + s.reason}</td>
-    <td class="right">${mayManage(s) && html`<button class="quiet" onClick=${end}>End</button>`}</td>
+    <td class="nowrap" data-label="Until">${moment(s.until)}</td>
+    <td data-label="By">${s.user}${s.reason && ': ' + s.reason}</td>
+    <td class="right actions">${mayManage(s) && html`<button class="quiet" onClick=${end}>End</button>`}</td>
   </tr>`;
 }
 
@@ -202,7 +204,7 @@ export function Alerts() {
     ${
       silences.value?.length > 0 &&
       html`<${Section} title="Silences">
-        <${Table} label="Silences" columns=${['Alerts', 'Until', 'By', actions]}>
+        <${Table} label="Silences" stacked columns=${['Alerts', 'Until', 'By', actions]}>
           ${silences.value.map((s) => html`<${Silence} key=${s.id} s=${s} done=${load} />`)}
         <//><//
       >`
@@ -214,7 +216,7 @@ export function Alerts() {
     >
       ${
         receivers.value?.length > 0 &&
-        html`<${Table} label="Receivers" columns=${['Name', 'URL', 'Gets', actions]}>
+        html`<${Table} label="Receivers" stacked columns=${['Name', 'URL', 'Gets', actions]}>
           ${receivers.value.map((r) => html`<${Receiver} key=${r.name} r=${r} done=${load} />`)}
         <//>`
       }

@@ -33,6 +33,7 @@ export function Plans({ plans, project, backups }) {
   if (!plans.length) return html`<div class="note">No backups are scheduled.</div>`;
   return html`<${Table}
     label="Backup plans"
+    stacked
     columns=${['Plan for', 'Schedule', 'Keeps', 'Next backup', mayChange() && actionsColumn()]}
   >
     ${plans.map(
@@ -46,16 +47,16 @@ export function Plans({ plans, project, backups }) {
             }
             ${plan.error && html`<div class="small bad wrap">The last backup failed: ${plan.error}</div>`}
           </td>
-          <td class="nowrap">${scheduleText(plan.cron)}</td>
-          <td class="long-text">
+          <td class="nowrap" data-label="Schedule">${scheduleText(plan.cron)}</td>
+          <td class="long-text" data-label="Keeps">
             ${
               rulesOf(plan)
                 .map(([key, label]) => `${plan[key]} ${label.toLowerCase()}`)
                 .join(', ') || 'all'
             }
           </td>
-          <td class="nowrap">${plan.next_at ? moment(plan.next_at) : '–'}</td>
-          ${mayChange() && html`<td class="right nowrap pinned-actions"><${Actions} plan=${plan} backups=${backups} /></td>`}
+          <td class="nowrap" data-label="Next backup">${plan.next_at ? moment(plan.next_at) : '–'}</td>
+          ${mayChange() && html`<td class="right nowrap actions"><${Actions} plan=${plan} backups=${backups} /></td>`}
         </tr>`,
     )}
   <//>`;

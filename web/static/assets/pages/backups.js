@@ -140,6 +140,7 @@ function BackupList({ project, backups: { list, load } }) {
   if (!shown.length) return html`<div class="card pad muted">No backups yet.</div>`;
   return html`<${HistoryTable}
     label="Backups"
+    stacked
     columns=${['Backup from', !project && 'Project', 'Contents', 'Size', 'Kind', mayChange() && actionsColumn()]}
     list=${groupsOf(shown, (b) => (b.problem ? b.name : `${projectOfBackup(b)} ${b.at}`))}
     row=${(set) => html`<${Row} key=${set[0].name} set=${set} showProject=${!project} load=${load} />`}
@@ -152,10 +153,11 @@ function Row({ set, showProject, load }) {
   const restorable = set.filter(isOfVolume);
   const size = set.reduce((sum, b) => sum + b.bytes, 0);
   const label = `the backup of ${project ?? 'the cluster'} from ${moment(at)}`;
+  const projectLink = project ? html`<a href=${`/projects/${project}/data`}>${project}</a>` : '–';
   return html`<tr>
     <td class="nowrap">${problem ? html`<span class="tag bad">unreadable</span>` : html`<${Moment} at=${at} />`}</td>
-    ${showProject && html`<td class="nowrap">${project ? html`<a href=${`/projects/${project}/data`}>${project}</a>` : '–'}</td>`}
-    <td class="long-text">
+    ${showProject && html`<td class="nowrap" data-label="Project">${projectLink}</td>`}
+    <td class="long-text" data-label="Contents">
       ${set.map(sourceOf).join(', ')}
       ${
         set.some((b) => b.directory) &&
@@ -166,7 +168,7 @@ function Row({ set, showProject, load }) {
     <td><span class="tag">${plan ? 'scheduled' : 'manual'}</span></td>
     ${
       mayChange() &&
-      html`<td class="right nowrap pinned-actions">
+      html`<td class="right nowrap actions">
         ${
           restorable.length > 0 &&
           html`<button

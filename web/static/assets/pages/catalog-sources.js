@@ -18,15 +18,15 @@ export function AddCatalog({ isFirst, done }) {
 export function CatalogSources({ catalogs, load }) {
   const columns = ['Name', 'Source', 'Templates', 'Updated', html`<span class="sr">Actions</span>`];
   return html`<${Section} title="Catalogues" actions=${html`<${AddCatalog} done=${load} />`}>
-    <${Table} label="Catalogues" columns=${columns}>
+    <${Table} label="Catalogues" stacked columns=${columns}>
       ${catalogs.map(
         (c) =>
           html`<tr key=${c.name}>
             <td><b>${c.name}</b></td>
-            <td>${c.url ?? 'uploaded'} ${c.commit && html`<${Commit} hash=${c.commit} />`}</td>
-            <td>${c.templates}</td>
-            <td class="nowrap" title=${moment(c.updated_at)}>${since(c.updated_at)} ago</td>
-            <td class="right nowrap">
+            <td data-label="Source">${c.url ?? 'uploaded'} ${c.commit && html`<${Commit} hash=${c.commit} />`}</td>
+            <td data-label="Templates">${c.templates}</td>
+            <td class="nowrap" data-label="Updated" title=${moment(c.updated_at)}>${since(c.updated_at)} ago</td>
+            <td class="right nowrap actions">
               ${
                 c.url &&
                 html`<button class="quiet" aria-label=${'Update ' + c.name} onClick=${() => update(c, load)}>

@@ -229,6 +229,7 @@ function Users() {
       list?.length > 0 &&
       html`<${Table}
         label="Users"
+        stacked
         columns=${['Name', 'Role', 'Projects', 'Logs in with', 'Created', html`<span class="sr">Actions</span>`]}
       >
         ${list.map(
@@ -236,10 +237,12 @@ function Users() {
             html`<tr key=${u.name}>
               <td><b>${u.name}</b></td>
               <td><span class="tag">${u.role}</span></td>
-              <td>${u.projects?.join(', ') ?? 'all'}</td>
-              <td class="main">${logsInWith(u)}</td>
-              <td class="muted nowrap" title=${moment(u.created_at)}>${since(u.created_at)} ago</td>
-              <td class="right nowrap pinned-actions">
+              <td data-label="Projects">${u.projects?.join(', ') ?? 'all'}</td>
+              <td class="main" data-label="Logs in with">${logsInWith(u)}</td>
+              <td class="muted nowrap" data-label="Created" title=${moment(u.created_at)}>
+                ${since(u.created_at)} ago
+              </td>
+              <td class="right nowrap actions">
                 <button class="quiet" onClick=${() => change(u)}>Rights</button>
                 <button class="quiet" onClick=${() => (u.pending ? inviteAgain(u) : renew(u))}>
                   ${u.pending ? 'Invite again' : 'New token'}

@@ -34,7 +34,7 @@ export function Secrets({ project }) {
     }
     ${
       list?.length > 0 &&
-      html`<${Table} label="Secrets" columns=${columns}>
+      html`<${Table} label="Secrets" stacked columns=${columns}>
         ${list.map((secret) => html`<${Row} key=${secret.name} secret=${secret} load=${load} />`)}
       <//>`
     }
@@ -45,11 +45,13 @@ function Row({ secret, load }) {
   const name = shortName(secret.name);
   return html`<tr>
     <td><code>${name}</code></td>
-    <td>${secret.used_by?.map(shortName).join(', ') || html`<span class="muted">nothing</span>`}</td>
-    <td class="nowrap" title=${moment(secret.changed_at)}>${since(secret.changed_at)} ago</td>
+    <td data-label="Used by">
+      ${secret.used_by?.map(shortName).join(', ') || html`<span class="muted">nothing</span>`}
+    </td>
+    <td class="nowrap" data-label="Changed" title=${moment(secret.changed_at)}>${since(secret.changed_at)} ago</td>
     ${
       mayChange() &&
-      html`<td class="right nowrap">
+      html`<td class="right nowrap actions">
         <button class="quiet" aria-label=${'Change the secret ' + name} onClick=${() => change(secret, load)}>
           Change
         </button>
