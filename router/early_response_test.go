@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 )
 
@@ -50,10 +51,12 @@ func TestResponseBeforeEndOfUpload(t *testing.T) {
 
 // The instance closes its connection with unread data, which resets it while the router is still writing.
 func TestResponseBeforeResetOfUpload(t *testing.T) {
+	heads := []string{"HTTP/1.1 413 Too Large\r\nContent-Length: 9", "HTTP/1.0 413 Too Large"}
+	var served atomic.Int32
 	s := startInstance(t, "", func(w http.ResponseWriter, req *http.Request) {
 		io.CopyN(io.Discard, req.Body, 100_000)
 		conn, _, _ := http.NewResponseController(w).Hijack()
-		io.WriteString(conn, "HTTP/1.1 413 Too Large\r\nContent-Length: 9\r\n\r\ntoo large")
+		io.WriteString(conn, heads[int(served.Add(1))%len(heads)]+"\r\n\r\ntoo large")
 		conn.Close()
 	})
 
@@ -73,7 +76,7 @@ func TestResponseBeforeResetOfUpload(t *testing.T) {
 	}
 }
 
-// A response without a length is only complete if the instance closes the connection in order, even if an upload is in progress.
+// A successful response without a length is only complete if the instance closes the connection in order, even if an upload is in progress.
 func TestResetCutsResponseDuringUpload(t *testing.T) {
 	arrived := make(chan struct{})
 	s := startInstance(t, "", func(w http.ResponseWriter, req *http.Request) {

@@ -170,6 +170,10 @@ func (req *Request) RetryAfter(err error, bodyUnsent, retryable func() bool) boo
 	return retryable() && req.assignAnother()
 }
 
+// RejectsUpload reports whether a status says that the instance doesn't want a request's body. The instance then often closes its
+// connection with unread data, which resets it. So for such a response without a length, a reset is the normal end.
+func RejectsUpload(status int) bool { return status >= 400 }
+
 // IsIdempotent reports whether a request with this method may be sent twice.
 func IsIdempotent(method string) bool {
 	switch method {

@@ -68,7 +68,7 @@ func (l *eventLoop) readResponse(c *clientConn) (more bool) {
 			l.attemptFailed(c, errno)
 		}
 		return false
-	case errno == 0 && c.response.framing == framingClose && !c.body.sawReset:
+	case c.response.framing == framingClose && c.isEndOfResponse(errno):
 		return l.endOfStream(c)
 	default:
 		l.abortResponse(c)
@@ -84,6 +84,15 @@ func (l *eventLoop) readResponse(c *clientConn) (more bool) {
 		return l.handleResponseHead(c, in)
 	}
 	return l.sendResponsePart(c, nil, in)
+}
+
+// isEndOfResponse reports whether a read without data, which has returned errno, ends a response that has no length.
+func (c *clientConn) isEndOfResponse(errno unix.Errno) bool {
+	wasReset := errno == unix.ECONNRESET || c.body.sawReset
+	if wasReset {
+		return c.req.HasBody() && router.RejectsUpload(c.proxyReq.Status)
+	}
+	return errno == 0
 }
 
 // spliceResponse forwards a part of the body without copying, and reports whether to read more.

@@ -6,7 +6,24 @@ import (
 	"net/http"
 	"sync"
 	"sync/atomic"
+	"syscall"
 )
+
+// A rejectionBody is the body of a response that may end with a reset; see router.RejectsUpload.
+type rejectionBody struct{ io.ReadCloser }
+
+func (b rejectionBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if errors.Is(err, syscall.ECONNRESET) {
+		return n, io.EOF
+	}
+	return n, err
+}
+
+// endsWithConnection reports whether a response has neither a length nor chunks.
+func endsWithConnection(res *http.Response) bool {
+	return res.ProtoMajor == 1 && res.ContentLength < 0 && len(res.TransferEncoding) == 0
+}
 
 // A borrowedBody is a client's request body that is left for the server to close.
 //

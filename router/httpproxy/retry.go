@@ -26,6 +26,9 @@ func (r *request) RoundTrip(out *http.Request) (*http.Response, error) {
 		res, err := r.proxy.transport(r.Upstream, r.transportKind(a)).RoundTrip(a.req)
 		if err == nil {
 			r.Connected()
+			if a.body != nil && router.RejectsUpload(res.StatusCode) && endsWithConnection(res) {
+				res.Body = rejectionBody{res.Body}
+			}
 			return res, nil
 		}
 		if err = r.retryAfter(a, err); err != nil {
