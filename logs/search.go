@@ -14,7 +14,7 @@ import (
 // by time, oldest first; a container's lines are always in the order of writing. fn may keep the slice.
 //
 // If the search reaches back to lines that were deleted or are damaged, a line of app.SourceLog without a GUID says so.
-// Another such line ends the search if new lines can't be written; see app.LogLine.IsBacklogNotice.
+// Another such line ends the search, whatever its filter, if new lines can't be written; see app.LogLine.IsBacklogNotice.
 // The error is app.ErrInvalid for a bad q.Grep, or comes from fn, ctx or the disk.
 func (s *Store) Search(ctx context.Context, q app.LogQuery, n int, fn func([]app.LogLine) error) error {
 	m, err := newMatcher(q.LogFilter)
@@ -58,7 +58,7 @@ func (s *Store) backlogNotice(q app.LogQuery, m *matcher) (app.LogLine, bool) {
 
 	isFailing := s.stats.Err != nil && time.Since(s.failedAt) < backlogTimeout
 	reachesPresent := m.until > unixNano(time.UnixMicro(int64(s.last)))
-	if !isFailing || !reachesPresent || !m.matchesSource(app.SourceLog) {
+	if !isFailing || !reachesPresent {
 		return app.LogLine{}, false
 	}
 

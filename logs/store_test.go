@@ -262,11 +262,11 @@ func TestSearchSaysThatWritesFail(t *testing.T) {
 			}
 			return found
 		}
-		if !hasNotice(app.LogFilter{}) || !hasNotice(app.LogFilter{Grep: "nothing has this"}) {
+		if !hasNotice(app.LogFilter{}) || !hasNotice(app.LogFilter{Grep: "nothing has this", Sources: []string{app.SourceRouter}}) {
 			t.Error("a search up to now has no notice")
 		}
-		if hasNotice(app.LogFilter{Until: before}) || hasNotice(app.LogFilter{Sources: []string{app.SourceApp}}) {
-			t.Error("a search of the past, or of another source, has the notice")
+		if hasNotice(app.LogFilter{Until: before}) {
+			t.Error("a search of the past has the notice")
 		}
 
 		time.Sleep(time.Hour)
