@@ -155,6 +155,7 @@ func TestSyntaxErrorsNameTheLine(t *testing.T) {
 		"services:\n  web:\n    image: x\n    ports\n\n    user: root\n": "compose.yaml: line 4: could not find expected ':'",
 		"services:\n  web:\n    image: x\n    user: {{ user }}\n":        "compose.yaml: line 4: a map or a list can't be a key",
 		"services:\n  web:\n    image: x\n    <<: foo\n":                 "compose.yaml: line 4: map merge requires",
+		"services:\n  web:\n    command: [a, b\n\n":                      "compose.yaml: line 3: the bracket isn't closed",
 		"# caf\xe9 au lait\nservices:\n  web:\n    image: x\n":           "compose.yaml: byte 7: invalid trailing UTF-8",
 	} {
 		files := []compose.File{{Name: "compose.yaml", Content: []byte(text)}}

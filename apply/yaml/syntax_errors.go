@@ -58,6 +58,9 @@ func Reword(err error) string {
 		text = fmt.Sprintf("byte %d: %s: save the file as UTF-8 text", invalid.Mark.Index+1, invalid.Message)
 	case invalid.Mark.Line == 0:
 		text = invalid.Message
+	case strings.HasPrefix(invalid.ContextMsg, "while parsing a flow") && invalid.ContextMark.Line < invalid.Mark.Line:
+		text = fmt.Sprintf("line %d: the bracket isn't closed, or a comma is missing by line %d",
+			invalid.ContextMark.Line, invalid.Mark.Line)
 	case invalid.Stage == yaml.ConstructorStage && strings.Contains(invalid.Message, "as a map key"):
 		text = fmt.Sprintf("line %d: a map or a list can't be a key: put quotes around a value that begins with {{", invalid.Mark.Line)
 	}
