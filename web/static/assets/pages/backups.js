@@ -164,7 +164,7 @@ function Row({ set, showProject, load }) {
         html`<div class="hint">Mounted directories can only be restored with ltc or restic.</div>`
       }
     </td>
-    <td class="nowrap">${size ? bytes(size) : '–'}</td>
+    <td class="nowrap" data-label="Size">${size ? bytes(size) : '–'}</td>
     <td><span class="tag">${plan ? 'scheduled' : 'manual'}</span></td>
     ${
       mayChange() &&
