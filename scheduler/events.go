@@ -280,7 +280,7 @@ func (s *Scheduler) emitCellEvents(before map[string]app.Cell) {
 	for _, id := range slices.Sorted(maps.Keys(s.knownCells)) {
 		c := s.knownCells[id]
 		was, known := before[id]
-		if known && was.State == c.State && (was.Slow() || !c.Slow()) {
+		if known && was.State == c.State && (was.Slow() || !c.Slow()) && was.IsDisconnected() == c.IsDisconnected() {
 			continue
 		}
 		if i := slices.Index(s.cfg.Joined, id); i >= 0 {
@@ -315,6 +315,9 @@ func (s *Scheduler) emitEarlierDeaths(missing []app.Cell) {
 func cellEvent(c app.Cell, was app.CellState) (app.Event, bool) {
 	e := app.Event{Cell: c.ID}
 	switch {
+	case c.IsDisconnected():
+		e.Kind = app.EventCellWarning
+		e.Message = "it is disconnected: its reports don't reach the brain, and it gets no new instances"
 	case c.State == app.CellAlive && was == "":
 		e.Kind = app.EventCellJoined
 		e.Message = fmt.Sprintf("at %s, with %d MiB memory, %d MiB disk and room for %d containers",

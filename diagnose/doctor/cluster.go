@@ -124,7 +124,7 @@ func (in ClusterInput) checkCells() []app.Finding {
 		case c.State != app.CellAlive:
 			fs = append(fs, warning(check, in.Program+" explain "+c.ID, "is not responding"))
 		case c.IsDisconnected():
-			fs = append(fs, broken(check, in.Program+" explain "+c.ID, "is disconnected: it's running, but its reports don't reach the brain"))
+			fs = append(fs, broken(check, in.Program+" explain "+c.ID, "is disconnected: its reports don't reach the brain"))
 		case c.Draining:
 			fs = append(fs, warning(check, "'"+in.Program+" cell undrain "+c.ID+"' allows instances on it again",
 				"is draining: it gets no new instances"))

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/human"
 )
 
 // Cell explains a cell. apps must be all apps of the cluster.
@@ -45,6 +46,9 @@ func (f Input) cellStatus(c app.Cell, here []app.Instance) []string {
 			c.State, orUnknown(c.Address), orUnknown(c.Zone), strings.TrimSuffix(orUnknown(c.Version)+" on "+c.Platform, " on ")),
 			fmt.Sprintf("%d of %d MiB of memory, %d of %d MiB of disk and %d of %d containers are reserved",
 				c.Used.MemoryMB, c.Capacity.MemoryMB, c.Used.DiskMB, c.Capacity.DiskMB, c.Used.Containers, c.Capacity.Containers))
+	}
+	if c.IsDisconnected() {
+		lines = append(lines, "disconnected: no report for "+human.Age(f.Now.Sub(c.DisconnectedSince)))
 	}
 	if c.UnlimitedMB > 0 {
 		lines = append(lines, fmt.Sprintf("%d MiB of that memory is what instances without a limit use", c.UnlimitedMB))
@@ -97,12 +101,10 @@ func (f Input) diagnoseCell(c app.Cell, here []app.Instance) (well bool, verdict
 		{onItsMachine + "systemctl restart lattice", "restarts Lattice if it's installed as a service"},
 		{onItsMachine + "lattice cell --detach", "starts Lattice if it isn't a service"},
 	}
-	rejoin := Suggestion{
-		onItsMachine + "lattice down, then lattice cell --detach --join ADDRESS", "if it can't find the brain at a new address",
-	}
 	switch {
 	case c.State == app.CellDead:
-		return false, c.ID + " is dead; its instances moved to other cells, unless they need its volumes or lack room", append(look, rejoin)
+		return false, c.ID + " is dead; its instances moved to other cells, unless they need its volumes or lack room", append(look,
+			Suggestion{onItsMachine + "lattice down, then lattice cell --detach --join ADDRESS", "if it can't find the brain at a new address"})
 	case c.Slow():
 		return false, fmt.Sprintf("%s is slow: Lattice is running there but not responding; "+
 			"it keeps its instances for another %s and gets no new ones", c.ID, timeUntil(c.SlowUntil, f.Now)), look[:1]
@@ -113,8 +115,11 @@ func (f Input) diagnoseCell(c app.Cell, here []app.Instance) (well bool, verdict
 	case !c.Protocol.IsSupported():
 		return false, c.ID + " can't be managed, because its version of Lattice is too old: " + app.UpgradePath, nil
 	case c.IsDisconnected():
-		return false, c.ID + " is disconnected: it's running, but its reports don't reach the brain. " +
-			"It keeps its instances, but gets no changes and no new ones", append(look[:2:2], rejoin)
+		return false, c.ID + " is disconnected: it's running, but its reports don't reach the brain, so it gets no changes and no " +
+			"new instances. Usually, a firewall blocks its way to the brain's API, which is on TCP port 7443 by default", []Suggestion{
+			{onItsMachine + "journalctl -u lattice -n 30", "shows the address and the error if Lattice is installed as a service"},
+			{onItsMachine + "tail -n 30 /var/lib/lattice/lattice.log", "shows them if it isn't, and uses the default data directory"},
+		}
 	case c.DiskFault.Kind != "":
 		return false, c.DiskFault.Text(c.ID), []Suggestion{{f.command("volumes"), "shows which volumes are affected, and what to do"}, look[0]}
 	case c.Draining && len(here) == 0:

@@ -63,7 +63,7 @@ func (b *Backups) Import(ctx context.Context, r api.VolumeImport, archive io.Rea
 // cellForImport returns the cell for a new volume, or "". It prefers the cell with most of the project's volumes, because an app
 // can only mount volumes of one cell, and then the one with the most unreserved disk space.
 func cellForImport(key app.VolumeKey, cells []app.Cell, existing []app.VolumeStatus) string {
-	cells = slices.DeleteFunc(slices.Clone(cells), func(c app.Cell) bool { return c.State != app.CellAlive || c.Draining })
+	cells = slices.DeleteFunc(slices.Clone(cells), func(c app.Cell) bool { return !c.IsSchedulable() })
 	if len(cells) == 0 {
 		return ""
 	}

@@ -61,9 +61,14 @@ func TestReportWatchdog(t *testing.T) {
 			w.cell.State = app.CellAlive
 		}, 0},
 		"the cell was gone": {func(w *watchedCell) {
+			w.pass(time.Minute)
+			w.markDisconnected(nil, w.now)
+			w.pass(time.Minute)
+		}, 0},
+		"the disconnected cell restarts": {func(w *watchedCell) {
 			w.pass(long)
 			w.markDisconnected(nil, w.now)
-		}, 0},
+		}, long},
 		"the cell is too old": {func(w *watchedCell) {
 			w.cell.Protocol = app.OldestProtocol - 1
 			w.pass(long)

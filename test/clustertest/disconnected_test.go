@@ -48,6 +48,11 @@ func testDisconnectedCell(t *testing.T) {
 		}
 	}
 
+	isWarning := func(s explain.Step) bool { return strings.Contains(s.Text, "is disconnected") }
+	if !slices.ContainsFunc(ofCell.History, isWarning) {
+		t.Errorf("got the history %+v", ofCell.History)
+	}
+
 	c.Create("new", 4, app.Spec{}) // which only ends if none is placed on a
 	if status, body := c.Get("old", "/"); status != http.StatusOK {
 		t.Errorf("the app on the cell answers with %d: %s", status, body)
