@@ -50,7 +50,7 @@ func TestDashboardProjects(t *testing.T) {
 	b.open(deployPage(brain, "shop"))
 	b.see("Viewers can't see the output")
 	b.open("/projects/private")
-	b.see("No services")
+	b.see("Project not found")
 	b.open("/projects/shop%3Breboot") // it would be part of a command to copy
 	b.see("Page not found")
 	b.mustHaveNoErrors()
