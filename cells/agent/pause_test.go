@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -56,17 +55,20 @@ func TestNextProcessEndsAPause(t *testing.T) {
 	for _, faults := range []int64{0, 2} {
 		h := newLeaseHost(t)
 		w := appWork(time.Second, false)
-		killed := t.TempDir()
 		h.left.Store(int64(time.Hour))
 		b, stop := h.run()
 		b.work <- w
 		first := b.waitFor(t, "it runs", inState(app.Running))
-		file := w.Assignments[0].ID + ".json"
-		err := h.agent.WhilePaused(t.Context(), []string{w.Assignments[0].Volumes[0].ID}, "a backup", time.Hour, func(context.Context) error {
-			return os.Link(filepath.Join(h.dir, file), filepath.Join(killed, file)) // what a kill would leave now
+
+		// A kill would leave the record as it is during the pause. The agent may be replacing the file, so a hard link could fail.
+		file := h.agent.records.path(w.Assignments[0].ID)
+		var record []byte
+		err := h.agent.WhilePaused(t.Context(), []string{w.Assignments[0].Volumes[0].ID}, "a backup", time.Hour, func(context.Context) (err error) {
+			record, err = os.ReadFile(file)
+			return err
 		})
 		stop()
-		if err = errors.Join(err, os.Rename(filepath.Join(killed, file), filepath.Join(h.dir, file))); err != nil {
+		if err = errors.Join(err, os.WriteFile(file, record, 0o600)); err != nil {
 			t.Fatal(err)
 		}
 
