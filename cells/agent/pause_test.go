@@ -63,7 +63,8 @@ func TestNextProcessEndsAPause(t *testing.T) {
 		// A kill would leave the record as it is during the pause. The agent may be replacing the file, so a hard link could fail.
 		file := h.agent.records.path(w.Assignments[0].ID)
 		var record []byte
-		err := h.agent.WhilePaused(t.Context(), []string{w.Assignments[0].Volumes[0].ID}, "a backup", time.Hour, func(context.Context) (err error) {
+		volume := []string{w.Assignments[0].Volumes[0].ID}
+		err := h.agent.WhilePaused(t.Context(), volume, "a backup", time.Hour, func(context.Context) (err error) {
 			record, err = os.ReadFile(file)
 			return err
 		})
