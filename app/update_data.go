@@ -148,6 +148,13 @@ func (a App) DataRevision() uint64 {
 	return a.Revision
 }
 
+// RestoreUndoesRollback reports whether RestoreData would take a forward, to a revision that it was rolled back from. Somebody
+// who has rolled the code back, and now asks for the data, wants the opposite.
+func (a App) RestoreUndoesRollback() bool {
+	restoresOwnSnapshot := a.RestorePoint == nil && a.Rollout != nil && a.Rollout.Data.Snapshot != ""
+	return restoresOwnSnapshot && a.DataRevision() > a.Revision
+}
+
 // GuardsData reports whether instances of a have yet to find out, or have found, that a failed update has changed their volumes.
 func (a App) GuardsData() bool {
 	r := a.Rollout

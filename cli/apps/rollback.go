@@ -107,6 +107,9 @@ If some of that data can't go back, nothing is rolled back until you name the pa
 			printRestoredData(st, a, only)
 		} else if a.WritesData() && !a.Rollout.Data.Guarded {
 			st.Info("The data in its volumes isn't rolled back, and may have been changed by revision %d.", a.Rollout.From)
+			if a.Rollout.Data.Snapshot != "" {
+				st.Info("'%s volume snapshots %s' lists the snapshots that it can go back to.", st.Program, a.Name)
+			}
 		}
 		if (restore || keep) && (a.Rollout == nil || a.Rollout.Ended()) {
 			return awaitOldVersion(cmd.Context(), newEngine(st, b, w), a, resultPrinter(st, *out))

@@ -280,6 +280,41 @@ func testDataGoesBackWithTheRevision(t *testing.T) {
 	}
 }
 
+func TestRestoreAfterARollbackKeepsTheBadRevisionAway(t *testing.T) {
+	tier.Integration(t)
+	needs.Btrfs(t)
+	clustertest.Virtual(t, testRestoreAfterARollbackKeepsTheBadRevisionAway)
+}
+
+func testRestoreAfterARollbackKeepsTheBadRevisionAway(t *testing.T) {
+	c := newSnapshotCluster(t, "a")
+	ctx := t.Context()
+	hasEnded := func() bool { return c.Status("db").App.Rollout.Ended() }
+	c.Create("db", 1, notebookSpec("data"))
+	waitForNotes(c, "db", "/write/good", "good;")
+
+	a := c.Status("db").App
+	a.Env = map[string]string{"CONVERT": "destroyed"}
+	must(c.UpdateApp(ctx, a, app.RolloutOptions{}, false))(t)
+	c.Wait("the update is done", hasEnded)
+	beforeUpdate := c.Status("db").App.Rollout.Data.Snapshot
+
+	must(c.Rollback(ctx, "db", 0))(t)
+	c.Wait("the rollback is done", hasEnded)
+	waitForNotes(c, "db", "/", "destroyed;")
+
+	_, err := c.RollbackData(ctx, "db", app.RestoreData)
+	if !errors.Is(err, app.ErrInvalid) || !strings.Contains(err.Error(), "'ltc volume rollback db SNAPSHOT'") {
+		t.Errorf("got %v", err)
+	}
+	if now := c.Status("db").App.Revision; now != 1 {
+		t.Errorf("it's at revision %d", now)
+	}
+
+	must(c.RollBackVolumes(ctx, beforeUpdate, findVolume(t, c, "db/data/0").ID))(t)
+	waitForNotes(c, "db", "/", "good;")
+}
+
 func TestAFailedUpdateWithoutSnapshotsSaysSo(t *testing.T) {
 	clustertest.Virtual(t, testAFailedUpdateWithoutSnapshotsSaysSo)
 }

@@ -220,7 +220,8 @@ func (r *run) canRollBack(what string) bool {
 	case "name":
 		return r.formerName != "" && a.Rollout == nil
 	case "data":
-		return a.Rollout != nil && a.Rollout.State == app.RolloutDone && a.Rollout.Data.Snapshot != "" && r.source.has("snapshots")
+		hasSnapshot := a.Rollout != nil && a.Rollout.State == app.RolloutDone && a.Rollout.Data.Snapshot != "" && r.source.has("snapshots")
+		return hasSnapshot && !a.RestoreUndoesRollback()
 	}
 	return r.earlierRevision() != 0
 }
