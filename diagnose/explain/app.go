@@ -137,7 +137,13 @@ func (ac appContext) desiredState() string {
 	if a.MemoryMB > 0 {
 		memory = fmt.Sprintf("%d MiB of memory each", a.MemoryMB)
 	}
-	return fmt.Sprintf("requested %s of %s with %s%s", plural(a.Instances, "instance", "instances"), a.Image, memory, byActor(actor))
+	wanted := fmt.Sprintf("%s of %s with %s", plural(a.Instances, "instance", "instances"), a.Image, memory)
+
+	wasScaled := slices.ContainsFunc(ac.Events, func(e app.Event) bool { return e.Kind == app.EventAppScaled && e.App == a.Name })
+	if a.Revision > 1 || wasScaled {
+		return "created" + byActor(actor) + "; it now asks for " + wanted
+	}
+	return "requested " + wanted + byActor(actor)
 }
 
 // stepOf turns an event into a step; ok is false if it is about something else.

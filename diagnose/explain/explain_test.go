@@ -310,6 +310,22 @@ func TestCrashWithoutEvents(t *testing.T) {
 	}
 }
 
+func TestHistoryDoesNotBackdateChanges(t *testing.T) {
+	updated := web(app.Instance{State: app.Running})
+	updated.App.Revision = 2
+	scaled := facts()
+	scaled.Events = []app.Event{{At: at(1), Kind: app.EventAppScaled, App: "web", Index: -1}}
+
+	for _, s := range []explain.Explanation{
+		explain.App(facts(), updated, explain.AnyInstance),
+		explain.App(scaled, web(app.Instance{State: app.Running}), explain.AnyInstance),
+	} {
+		if first := s.History[0].Text; !strings.HasPrefix(first, "created; it now asks for ") {
+			t.Errorf("the history begins with %q", first)
+		}
+	}
+}
+
 func TestLongHistoryIsTruncated(t *testing.T) {
 	f := facts()
 	for i := range 500 {
