@@ -13,7 +13,12 @@ import (
 const recordRequests = `(() => {
 	const { fetch, setTimeout } = window;
 	window.requested = [];
-	window.fetch = (url, options) => (requested.push(url.replace('/api/v1', '')), fetch(url, options));
+	window.streams = [];
+	window.fetch = (url, options) => {
+		requested.push(url.replace('/api/v1', ''));
+		if (/\/live|follow=true|watch=true/.test(url)) streams.push(options.signal);
+		return fetch(url, options);
+	};
 	window.setTimeout = (fn, ms) => setTimeout(fn, ms / (window.speed ?? 1));
 	window.hide = (hidden) => {
 		Object.defineProperty(document, 'hidden', { value: hidden, configurable: true });
@@ -71,6 +76,28 @@ func TestDashboardAsksForWhatItShows(t *testing.T) {
 		}
 		eval[bool](b, "hide(false)")
 		b.until("the page polls again", isPolled)
+	}
+
+	// Streams in hidden tabs would use up the browser's six connections.
+	const openStreams = "streams.filter((signal) => !signal.aborted).length"
+	b.goTo("/apps/web.shop/logs")
+	b.until("the page follows the cluster and the log", openStreams+" >= 2 && requested.some((path) => path.includes('follow=true'))")
+	eval[bool](b, "!!(window.search = document.querySelector('input.search'))")
+	if open := eval[int](b, "hide(true), "+openStreams); open > 0 {
+		t.Errorf("a hidden tab has %d streams", open)
+	}
+
+	brain.ltc("scale", "web.shop", "2")
+	eval[bool](b, "hide(false)")
+	b.see("2 of 2 instances")
+	b.until("the log has caught up", "[...document.querySelectorAll('option')].some((o) => o.text === 'Instance 1')")
+	if !eval[bool](b, "search.isConnected") {
+		t.Error("the page was built again, and has lost what the user typed")
+	}
+
+	const coloured = `import('/assets/log-lines.js').then((m) => m.textOf({ text: '\x1b[35m\x1b[1;4mGET\x1b[0m [a]\x1b[K' }))`
+	if got := eval[string](b, coloured); got != "GET [a]" {
+		t.Errorf("a coloured line is shown as %q", got)
 	}
 	b.mustHaveNoErrors()
 }

@@ -1,4 +1,5 @@
 // The client of the brain's API.
+import { whileVisible } from './poll.js';
 
 // The session's token is in localStorage, which belongs to this host and port alone.
 // A cookie would also go to the apps at the host's other ports.
@@ -138,7 +139,7 @@ export async function complete(path, body, each = () => {}) {
   return last;
 }
 
-// follow is lines with reconnects, until signal aborts it. state is called with
+// follow is lines with reconnects, until signal aborts it. It pauses in a hidden tab. state is called with
 // 'live', 'lost' or an error message.
 /**
  * @template {string} P
@@ -149,12 +150,13 @@ export async function complete(path, body, each = () => {}) {
  */
 export async function follow(path, signal, each, state) {
   for (let wait = 500; !signal.aborted; wait = Math.min(wait * 2, 8000)) {
+    const receive = (values) => {
+      wait = 500;
+      state('live');
+      each(values);
+    };
     try {
-      await stream(path(), signal, (v) => {
-        wait = 500;
-        state('live');
-        each(v);
-      });
+      await whileVisible(signal, (visible) => stream(path(), visible, receive));
     } catch (err) {
       if (signal.aborted || err.status === 401) return;
       if (err.status >= 400 && err.status < 500) {

@@ -12,10 +12,16 @@ export const SOURCES = {
 
 export const sourceWord = (source) => SOURCES[source]?.[0] ?? source.toLowerCase();
 
+// CONTROL_SEQUENCE matches what sets a terminal's colours or moves its cursor (ECMA-48, section 5.4).
+const CONTROL_SEQUENCE = /\x1b\[[0-?]*[ -/]*[@-~]/g;
+
+// plain returns a program's output without its control sequences.
+export const plain = (text) => text.replace(CONTROL_SEQUENCE, '');
+
 // textOf returns what the list shows of a line. The rest of a request is in the line's details.
 /** @param {API.LogLine} line */
 export function textOf({ request, text }) {
-  if (!request) return text;
+  if (!request) return plain(text);
   const took = request.duration < 0 ? '' : ` in ${millis(request.duration * 1000)}`;
   return `${request.method} ${request.path} → ${request.status}${took}`;
 }

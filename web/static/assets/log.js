@@ -4,7 +4,7 @@ import { html, useEffect, useMemo, useRef, useState } from './lib.js';
 import { follow, lines as read } from './api.js';
 import { shortName } from './store.js';
 import { clock, colour, moment } from './format.js';
-import { ROW, SOURCES, sourceWord, textOf, topsOf } from './log-lines.js';
+import { plain, ROW, SOURCES, sourceWord, textOf, topsOf } from './log-lines.js';
 import { mayChange } from './session.js';
 import { TimeField, useView } from './view.js';
 
@@ -141,7 +141,7 @@ function Details({ line, filter, close }) {
             <span class="muted">${k}</span> ${String(v)}
           </button>`,
     )}
-    ${(line.request || !fields.length) && html`<p>${line.text}</p>`}
+    ${(line.request || !fields.length) && html`<p>${plain(line.text)}</p>`}
   </aside>`;
 }
 

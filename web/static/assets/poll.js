@@ -1,4 +1,4 @@
-// Repeated requests. A tab that nobody sees makes none.
+// Repeated and endless requests. A tab that nobody sees makes none.
 
 // whenVisible resolves as soon as the tab can be seen, or signal aborts.
 /** @returns {Promise<void>} */
@@ -14,6 +14,25 @@ export function whenVisible(signal) {
     signal.addEventListener('abort', check);
     check();
   });
+}
+
+// whileVisible calls read with a signal that also aborts when the tab is hidden, and again when the tab is back. It settles
+// like the first call that isn't interrupted. Over HTTP/1.1, all tabs and the back/forward cache share six connections,
+// which streams that nobody sees would use up.
+export async function whileVisible(signal, read) {
+  for (;;) {
+    await whenVisible(signal);
+    const hiding = new AbortController();
+    const check = () => document.hidden && hiding.abort();
+    document.addEventListener('visibilitychange', check);
+    try {
+      return await read(AbortSignal.any([signal, hiding.signal]));
+    } catch (err) {
+      if (!hiding.signal.aborted) throw err;
+    } finally {
+      document.removeEventListener('visibilitychange', check);
+    }
+  }
 }
 
 // poll calls load with an AbortSignal at once, and again interval milliseconds after each call has finished. If load

@@ -3,6 +3,7 @@
 import { useEffect, useState } from './lib.js';
 import { inProject, lines } from './api.js';
 import { giveColours, takeColour } from './format.js';
+import { whileVisible } from './poll.js';
 
 export const store = {
   /** @type {Map<string, StoredApp>} */
@@ -221,15 +222,27 @@ export async function connect() {
   connection?.abort();
   connection = new AbortController();
   const { signal } = connection;
+
+  // After a reconnect, the old state stays until all of the new one is there. Otherwise, pages would lose their forms and terminals.
+  let held = null;
   const receive = (events) => {
     if (signal.aborted) return;
     store.state = 'live';
-    for (const e of events) apply(e);
+    for (const e of events) {
+      if (e.reset) held = store.complete ? [] : null;
+      if (held) held.push(e);
+      else apply(e);
+      if (held && e.complete) {
+        held.forEach(apply);
+        held = null;
+      }
+    }
     changed();
   };
+  const read = (visible) => lines(inProject('/live', followedProject), visible, receive);
 
   while (!signal.aborted) {
-    await lines(inProject('/live', followedProject), signal, receive).catch(() => {});
+    await whileVisible(signal, read).catch(() => {});
     if (signal.aborted) return;
 
     store.state = 'lost';

@@ -51,7 +51,9 @@ function Comparison({ from, to }) {
       ${
         hasFileChanges
           ? html`<${FileChanges} from=${before.files} to=${after.files} />`
-          : html`<span class="muted">${withoutFiles?.read_only ?? 'The files are the same.'}</span>`
+          : html`<span class="muted"
+              >${withoutFiles?.read_only ?? "The configuration files are the same. Source code isn't compared."}</span
+            >`
       }
     </div>
   </div>`;
