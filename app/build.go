@@ -314,7 +314,7 @@ func (r BuildRequest) SizedFor(cells []Cell, tasks []Task) (BuildRequest, error)
 	var best *BuildRequest
 	var lacks []string
 	for _, c := range cells {
-		if c.State != CellAlive || c.IsDisconnected() || c.Draining || !wanted.RunsOn(c.Platform) {
+		if !c.IsConnected() || c.Draining || !wanted.RunsOn(c.Platform) {
 			continue
 		}
 

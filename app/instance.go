@@ -294,9 +294,12 @@ func (c Cell) Slow() bool { return c.State == CellSuspect && !c.SlowUntil.IsZero
 // IsDisconnected reports whether the cell is alive but doesn't reach the leader.
 func (c Cell) IsDisconnected() bool { return c.State == CellAlive && !c.DisconnectedSince.IsZero() }
 
+// IsConnected reports whether the cell is alive and reaches the leader. Only then is its last report up to date.
+func (c Cell) IsConnected() bool { return c.State == CellAlive && !c.IsDisconnected() }
+
 // IsSchedulable reports whether the cell takes new instances.
 func (c Cell) IsSchedulable() bool {
-	return c.State == CellAlive && !c.IsDisconnected() && !c.Draining && c.Protocol.IsSupported() && !c.DiskFault.IsBroken()
+	return c.IsConnected() && !c.Draining && c.Protocol.IsSupported() && !c.DiskFault.IsBroken()
 }
 
 // InstanceCount is the number of running and starting instances on a cell.

@@ -128,8 +128,7 @@ func (b *Broker) Open(ctx, in context.Context, o sessions.Spec) (*Session, error
 	case <-ctx.Done():
 		err = context.Cause(ctx)
 	case <-late.C:
-		err = fmt.Errorf("cell %s, which runs %s, did not connect within %v; it may be overloaded: %w",
-			o.Target.Cell, o.Target.Name(), connectTimeout, app.ErrUnavailable)
+		err = b.lateError(o.Target)
 	}
 	if err != nil && b.abandon(s, err) {
 		return nil, err
@@ -141,6 +140,16 @@ func (b *Broker) Open(ctx, in context.Context, o sessions.Spec) (*Session, error
 		b.emit(app.EventAuditRead, s, "dumped the database "+o.Target.App)
 	}
 	return s, nil
+}
+
+// lateError explains why the cell of an instance hasn't connected in time.
+func (b *Broker) lateError(target app.Instance) error {
+	why := "it may be overloaded"
+	if slices.ContainsFunc(b.cfg.Cells(), func(c app.Cell) bool { return c.ID == target.Cell && c.IsDisconnected() }) {
+		why = "it's disconnected, and 'ltc explain " + target.Cell + "' says what to do"
+	}
+	return fmt.Errorf("cell %s, which runs %s, did not connect within %v; %s: %w",
+		target.Cell, target.Name(), connectTimeout, why, app.ErrUnavailable)
 }
 
 // connectedRecently reports whether an event was emitted for a similar connection in the

@@ -245,6 +245,14 @@ func TestCellDoesNotConnect(t *testing.T) {
 		if _, err := b.Open(ctx, ctx, sessionSpec(execRequest)); !errors.Is(err, context.Canceled) {
 			t.Errorf("who waited left: %v", err)
 		}
+
+		w.mu.Lock()
+		w.cells = []app.Cell{{ID: "c", State: app.CellAlive, DisconnectedSince: time.Now()}}
+		w.mu.Unlock()
+		_, err = b.Open(t.Context(), t.Context(), sessionSpec(execRequest))
+		if !errors.Is(err, app.ErrUnavailable) || !strings.Contains(err.Error(), "it's disconnected") {
+			t.Errorf("on a disconnected cell: got %v", err)
+		}
 	})
 }
 

@@ -370,7 +370,7 @@ func (f Input) suggestCells() []Suggestion {
 		switch {
 		case len(next) == most:
 			return next
-		case c.State != app.CellAlive, c.IsDisconnected():
+		case !c.IsConnected():
 			next = append(next, Suggestion{f.command("explain %s", c.ID), "explains why this cell is not responding"})
 		case c.Draining:
 			next = append(next, Suggestion{f.command("cell undrain %s", c.ID), "allows instances on this cell again"})
@@ -385,7 +385,7 @@ func (ac appContext) suggestSmaller() []Suggestion {
 	a := ac.status.App
 	alive, free := 0, 0
 	for _, c := range ac.Cells {
-		if c.State == app.CellAlive && !c.Draining && !c.IsDisconnected() {
+		if c.IsConnected() && !c.Draining {
 			alive++
 			free = max(free, c.Capacity.MemoryMB-c.Used.MemoryMB)
 		}

@@ -31,7 +31,7 @@ func writeCells(w io.Writer, all []app.Cell) {
 	labels := func(c app.Cell) []string { return []string{"cell", c.ID} }
 	gauge := gauges(w, all, labels)
 	gauge("lattice_cell_up", "1 if the cell responds.", func(c app.Cell, add sample) {
-		add(c.State == app.CellAlive && !c.IsDisconnected())
+		add(c.IsConnected())
 	})
 	gauge("lattice_cell_draining", "1 if the cell is drained.", func(c app.Cell, add sample) { add(c.Draining) })
 	gauge("lattice_cell_containers", "Containers that are placed on the cell.", func(c app.Cell, add sample) { add(c.Used.Containers) })

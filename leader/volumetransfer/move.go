@@ -62,7 +62,7 @@ func (vc Copier) checkCell(id string) error {
 	switch {
 	case i < 0:
 		return fmt.Errorf("cell %q %w: name another one", id, app.ErrNotFound)
-	case all[i].State != app.CellAlive, all[i].IsDisconnected():
+	case !all[i].IsConnected():
 		return app.Conflict("cell %s doesn't answer: name another one, or wait until it's back", id)
 	}
 	return nil

@@ -51,7 +51,7 @@ func (h *History) Lead(ctx context.Context, c Cluster, totals func() map[string]
 	return nil
 }
 
-// measure returns a sample of each app, and of each cell that is alive. traffic has the requests of the time took, by app.
+// measure returns a sample of each app, and of each connected cell. traffic has the requests of the time took, by app.
 func measure(c Cluster, traffic map[string]router.Totals, took time.Duration) map[server.MetricsSubject]sample {
 	byApp, byCell := c.Usage()
 	deploys := map[string][]api.MetricsDeploy{}
@@ -73,7 +73,7 @@ func measure(c Cluster, traffic map[string]router.Totals, took time.Duration) ma
 	}
 
 	for _, cell := range c.Cells() {
-		if cell.State == app.CellAlive && cell.HostStatus != nil {
+		if cell.IsConnected() && cell.HostStatus != nil {
 			all[server.MetricsSubject{Cell: cell.ID}] = sample{values: valuesOf(machineUsage(*cell.HostStatus, byCell[cell.ID]))}
 		}
 	}

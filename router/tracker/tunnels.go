@@ -100,7 +100,7 @@ func (t *Tunnels) NeedsHostPorts(cell string, now time.Time) (needs, certain boo
 	return false, now.Sub(t.started) > hostPortHold // until then, not all routers may be there
 }
 
-// AddUnreachable sets the Unreachable of all cells that have reported.
+// AddUnreachable sets the Unreachable of all connected cells that have reported.
 func (t *Tunnels) AddUnreachable(cells []app.Cell, peers []app.NetworkPeer) {
 	ignored := map[string]bool{}
 	for _, p := range peers {
@@ -108,7 +108,7 @@ func (t *Tunnels) AddUnreachable(cells []app.Cell, peers []app.NetworkPeer) {
 	}
 
 	for _, c := range cells {
-		ignored[c.ID] = ignored[c.ID] || c.State != app.CellAlive
+		ignored[c.ID] = ignored[c.ID] || !c.IsConnected()
 	}
 
 	t.mu.Lock()
@@ -117,7 +117,7 @@ func (t *Tunnels) AddUnreachable(cells []app.Cell, peers []app.NetworkPeer) {
 	for i := range cells {
 		from := &cells[i]
 		reached, known := t.reached[from.ID]
-		if !known || from.State != app.CellAlive {
+		if !known || !from.IsConnected() {
 			continue
 		}
 

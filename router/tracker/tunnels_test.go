@@ -1,9 +1,11 @@
 package tracker
 
 import (
+	"slices"
 	"testing"
 	"time"
 
+	"lattice/app"
 	"lattice/app/wire"
 )
 
@@ -45,4 +47,20 @@ func TestNeedsHostPorts(t *testing.T) {
 	check("no longer", "a", 152, "open")
 	tr.SetRouters(nil, at(200))
 	check("the router is gone", "a", 201, "closed")
+}
+
+func TestDisconnectedCellIsNotBlamedOnTheTunnel(t *testing.T) {
+	tr := NewTunnels("a", time.Now())
+	tr.SetReached("a", nil)
+	tr.SetReached("b", nil)
+
+	cells := []app.Cell{
+		{ID: "a", State: app.CellAlive},
+		{ID: "b", State: app.CellAlive, DisconnectedSince: time.Now()},
+		{ID: "c", State: app.CellAlive},
+	}
+	tr.AddUnreachable(cells, nil)
+	if !slices.Equal(cells[0].Unreachable, []string{"c"}) || len(cells[1].Unreachable) > 0 {
+		t.Errorf("a doesn't reach %v, and b doesn't reach %v", cells[0].Unreachable, cells[1].Unreachable)
+	}
 }

@@ -1,12 +1,14 @@
 package clustertest_test
 
 import (
+	"encoding/json"
 	"net/http"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"lattice/api"
 	"lattice/app"
 	"lattice/diagnose/explain"
 	"lattice/diagnose/gather"
@@ -51,6 +53,14 @@ func testDisconnectedCell(t *testing.T) {
 	isWarning := func(s explain.Step) bool { return strings.Contains(s.Text, "is disconnected") }
 	if !slices.ContainsFunc(ofCell.History, isWarning) {
 		t.Errorf("got the history %+v", ofCell.History)
+	}
+
+	for cell, isMeasured := range map[string]bool{"a": false, "b": true} {
+		var chart api.MetricsSeries
+		must(0, json.Unmarshal([]byte(admin.read(t, c, "/api/v1/history?cell="+cell)), &chart))(t)
+		if age := time.Since(chart.At); (age < 30*time.Second) != isMeasured {
+			t.Errorf("the chart of %s ended %v ago", cell, age)
+		}
 	}
 
 	c.Create("new", 4, app.Spec{}) // which only ends if none is placed on a
