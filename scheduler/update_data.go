@@ -270,7 +270,7 @@ func (s *Scheduler) UpdateVolumes(name string) (snapshot string, all []app.Store
 	switch {
 	case r == nil || r.Data.Snapshot == "":
 		return "", nil, app.Invalid("no snapshot was taken before the last update of %s: 'ltc volume snapshots %s' lists the others, "+
-			"and 'ltc rollback %s' only changes the revision", name, name, name)
+			"'ltc volume rollback %[1]s SNAPSHOT' restores one, and 'ltc rollback %[1]s' only changes the revision", name, name)
 	case r.Data.Restored && !a.GuardsData():
 		return "", nil, restoredAlready(name)
 	}

@@ -127,7 +127,7 @@ func snapshotsTable(all []listedSnapshot) *cmdutil.Table {
 		case s.Kind == app.SnapshotUpdate && s.App == "":
 			kind.Text += " (before a release)"
 		case s.Kind == app.SnapshotUpdate:
-			kind.Text += fmt.Sprintf(" (%s, before revision %d)", s.App, s.Revision)
+			kind.Text += fmt.Sprintf(" (%s, before the change to revision %d)", s.App, s.Revision)
 		case s.Kind == app.SnapshotStranded:
 			kind.Style = cmdutil.Yellow
 		}

@@ -60,7 +60,7 @@ func (all Connections) Findings() (fs []app.Finding) {
 			"if it is open, %s", app.TunnelPort, rules)
 		fs = append(fs, warning(check, fix, "test connections failed %s", JoinSome(pairs)))
 	case len(untested) > 0:
-		fs = append(fs, unknown(check, "wasn't tested on %s, which may be busy or run an older version: %v", JoinSome(untested), why))
+		fs = append(fs, unknown(check, "wasn't tested on %s, which may be busy, disconnected or outdated: %v", JoinSome(untested), why))
 	case len(fs) == 0 && len(all) > 0:
 		fs = append(fs, ok(check, "connects all cells: test connections between apps, from routers and to the name server succeeded"))
 	}

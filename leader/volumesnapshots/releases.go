@@ -111,8 +111,8 @@ func (k *Keeper) restoreData(ctx context.Context, name string, only []string, ma
 
 	if st.App.RestoreUndoesRollback() {
 		refusal := app.Invalid("nothing was rolled back, because the last change of %s was a rollback, and undoing it would bring back "+
-			"revision %d: to restore the data, run 'ltc volume rollback %[1]s SNAPSHOT' with a snapshot from before that revision",
-			name, st.App.DataRevision())
+			"revision %d: to restore the data, run 'ltc volume rollback %[1]s SNAPSHOT' with a snapshot from before "+
+			"the change to revision %[2]d", name, st.App.DataRevision())
 		return a, app.WithRemedies(refusal, app.NewRemedy("lists its snapshots", "volume", "snapshots", name))
 	}
 	if err := k.checkSameDatabases(st.App); err != nil {

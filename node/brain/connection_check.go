@@ -29,7 +29,7 @@ type connectionCheck struct {
 	result doctor.Connections
 }
 
-// checkConnections has all connected cells send packets to each other, as apps and routers do.
+// checkConnections has all alive cells send packets to each other, as apps and routers do.
 func (l *leader) checkConnections(ctx context.Context) doctor.Connections {
 	asked := time.Now()
 	last := &l.connectionCheck
@@ -45,7 +45,7 @@ func (l *leader) checkConnections(ctx context.Context) doctor.Connections {
 
 	var checks []*cellCheck
 	for _, c := range l.sched.Cells() {
-		if n := l.sched.NodeNetwork(c.ID); c.IsConnected() && n != nil {
+		if n := l.sched.NodeNetwork(c.ID); c.State == app.CellAlive && n != nil {
 			checks = append(checks, &cellCheck{CellConnections: doctor.CellConnections{Cell: c.ID}, subnet: n.Subnet})
 		}
 	}

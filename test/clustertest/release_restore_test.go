@@ -42,6 +42,24 @@ func TestAppRestoresTheDataFromBeforeSeveralFailures(t *testing.T) {
 	})
 }
 
+func TestRollbackOfAProjectSaysHowItsDataGoesBack(t *testing.T) {
+	tier.Integration(t)
+	needs.Btrfs(t)
+	clustertest.Virtual(t, func(t *testing.T) {
+		s := newMigratingShop(t)
+		must(0, s.up(map[string]string{"JOB": "old"}))(t)
+		must(0, s.up(map[string]string{"WEB": "new", "JOB": "new"}))(t)
+
+		d := must(s.RollBackProject(t.Context(), app.ProjectRollback{Project: "shop"}))(t)
+		expectDeploy(t, s.Client, d, app.ReleaseSucceeded, "'ltc rollback --project shop 1 --restore-data'")
+		s.expectSchema("new")
+
+		d = must(s.RollBackProject(t.Context(), app.ProjectRollback{Project: "shop", Release: 1, RestoreData: true}))(t)
+		expectDeploy(t, s.Client, d, app.ReleaseSucceeded, "from before release 2")
+		s.expectSchema("old")
+	})
+}
+
 func TestRestoreKeepsTheWritesSinceARecovery(t *testing.T) {
 	tier.Integration(t)
 	needs.Btrfs(t)

@@ -95,7 +95,8 @@ func TestDashboardAsksForWhatItShows(t *testing.T) {
 		t.Error("the page was built again, and has lost what the user typed")
 	}
 
-	const coloured = `import('/assets/log-lines.js').then((m) => m.textOf({ text: '\x1b[35m\x1b[1;4mGET\x1b[0m [a]\x1b[K' }))`
+	const coloured = `import('/assets/log-lines.js').then((m) =>
+		m.textOf({ text: '\x1b[35m\x1b[1;4mGET\x1b(B\x1b[m \x1b]8;;http://a\x1b\\[a]\x1b]8;;\x07\x1b[K' }))`
 	if got := eval[string](b, coloured); got != "GET [a]" {
 		t.Errorf("a coloured line is shown as %q", got)
 	}

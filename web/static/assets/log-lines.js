@@ -12,8 +12,9 @@ export const SOURCES = {
 
 export const sourceWord = (source) => SOURCES[source]?.[0] ?? source.toLowerCase();
 
-// CONTROL_SEQUENCE matches what sets a terminal's colours or moves its cursor (ECMA-48, section 5.4).
-const CONTROL_SEQUENCE = /\x1b\[[0-?]*[ -/]*[@-~]/g;
+// CONTROL_SEQUENCE matches what sets a terminal's colours or moves its cursor, a link or title, or another
+// escape sequence (ECMA-48, sections 5.4 and 8.3.89, and ECMA-35, section 13).
+const CONTROL_SEQUENCE = /\x1b(\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(\x07|\x1b\\)|[ -/]*[0-~])/g;
 
 // plain returns a program's output without its control sequences.
 export const plain = (text) => text.replace(CONTROL_SEQUENCE, '');

@@ -118,7 +118,7 @@ function choicesOf(id, volumes, backups) {
       snapshot,
       volume: own,
       group: groupOf(own).filter((v) => v.image?.snapshots?.some((s) => s.name === snapshot.name)),
-      label: `${moment(snapshot.at)}, ${snapshot.kind}${snapshot.revision ? ` (before revision ${snapshot.revision})` : ''}`,
+      label: `${moment(snapshot.at)}, ${snapshot.kind}${snapshot.revision ? ` (before the change to revision ${snapshot.revision})` : ''}`,
     })),
     backups: backups
       .filter((b) => !id || (own && name(b.volume) === name(own)))
