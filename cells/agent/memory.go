@@ -79,6 +79,7 @@ type containerSize struct {
 	isFork       bool
 	isProtected  bool // it's a database, has a memory limit, or its score isn't known yet
 	isBlamed     bool // for a recent shortage
+	isMarked     bool // it has leakOOMScore; only markLeak sets this
 }
 
 func (c containerSize) growth() int64 { return c.bytes - c.usual }

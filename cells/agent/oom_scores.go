@@ -57,6 +57,9 @@ func chooseLeak(all []containerSize, memory cells.Memory, inShortage bool) conta
 	leak, growth := largestGrowth(candidates)
 
 	margin := memory.Total / 10
+	if slices.ContainsFunc(all, func(c containerSize) bool { return c.app == leak.app && c.isMarked }) {
+		margin = memory.Total / 5 // the kill of a small worker frees some memory before the agent hears of the kill
+	}
 	if slices.ContainsFunc(all, func(c containerSize) bool { return c.app == leak.app && c.isBlamed }) {
 		margin = memory.Total / 2 // it has filled the cell before, and may do so again before the next measurement
 	}
@@ -84,6 +87,10 @@ func (a *Agent) watchForLeak(ctx context.Context) {
 // markLeak gives leakOOMScore to the result of chooseLeak, and takes it from any other container. The caller holds a.shortage.mu.
 func (a *Agent) markLeak(all []containerSize) {
 	short := &a.shortage
+	for i := range all {
+		all[i].isMarked = all[i].instance == short.marked
+	}
+
 	leak := chooseLeak(all, a.cfg.Memory(), short.isOngoing()).instance
 	if former := short.marked; former != nil && former != leak {
 		former.setOOMScore(*former.oomScore.Load())

@@ -45,12 +45,14 @@ func TestChooseLeak(t *testing.T) {
 		none     = containerSize{}
 		leak     = containerSize{app: "leak", bytes: 300, usual: 20}
 		blamed   = containerSize{app: "leak", bytes: 300, usual: 20, isBlamed: true}
+		marked   = containerSize{app: "leak", bytes: 300, usual: 20, isMarked: true}
 		large    = containerSize{app: "large", bytes: 600, usual: 550}
 		first    = containerSize{app: "scaled", bytes: 150}
 		second   = containerSize{app: "scaled", bytes: 160}
 		fork     = containerSize{app: "fork", bytes: 400, isFork: true}
 		database = containerSize{app: "db", bytes: 600, usual: 50, isProtected: true}
 		full     = cells.Memory{Total: 1000, Free: 50}
+		eased    = cells.Memory{Total: 1000, Free: 120}
 		busy     = cells.Memory{Total: 1000, Free: 400}
 		roomy    = cells.Memory{Total: 1000, Free: 600}
 	)
@@ -67,6 +69,9 @@ func TestChooseLeak(t *testing.T) {
 		"a known leak grows again":     {[]containerSize{blamed}, busy, false, blamed},
 		"the same on an empty cell":    {[]containerSize{blamed}, roomy, false, none},
 		"a cell that is almost full":   {[]containerSize{large, leak}, full, false, leak},
+		"a cell that is not yet full":  {[]containerSize{large, leak}, eased, false, none},
+		"a kill that is not yet known": {[]containerSize{large, marked}, eased, false, marked},
+		"a marked leak has shrunk":     {[]containerSize{marked}, busy, false, none},
 		"nothing has grown much":       {[]containerSize{large}, full, true, none},
 		"a kill has made room":         {[]containerSize{leak}, roomy, true, leak},
 		"an app's instances add up":    {[]containerSize{first, leak, second}, full, false, second},
@@ -89,7 +94,9 @@ func TestChooseLeakKeepsTheOrder(t *testing.T) {
 	for range 5000 {
 		all := make([]containerSize, r.IntN(5))
 		for i := range all {
-			all[i] = containerSize{new(instance), strconv.Itoa(r.IntN(3)), r.Int64N(400), r.Int64N(200), sometimes(), sometimes(), sometimes()}
+			all[i] = containerSize{
+				new(instance), strconv.Itoa(r.IntN(3)), r.Int64N(400), r.Int64N(200), sometimes(), sometimes(), sometimes(), sometimes(),
+			}
 		}
 		inShortage := sometimes()
 		leak := chooseLeak(all, cells.Memory{Total: 1000, Free: r.Int64N(300)}, inShortage)
