@@ -79,7 +79,7 @@ type containerSize struct {
 	isFork       bool
 	isProtected  bool // it's a database, has a memory limit, or its score isn't known yet
 	isBlamed     bool // for a recent shortage
-	isMarked     bool // it has leakOOMScore; only markLeak sets this
+	isJustMarked bool // it has leakOOMScore, and the cell was almost full within shortageTime; only markLeak sets this
 }
 
 func (c containerSize) growth() int64 { return c.bytes - c.usual }
@@ -112,6 +112,7 @@ type memoryShortage struct {
 	culprit *instance  // nil if nothing has grown much
 	growth  int64      // of the culprit's app, in bytes
 	marked  *instance  // has leakOOMScore; may be nil
+	fullAt  time.Time  // when less than minFree was last free
 
 	unclaimed atomic.Pointer[time.Time] // app.HostStatus.OutOfMemoryAt; may be nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"lattice/app"
 	"lattice/app/wire"
@@ -43,6 +44,9 @@ func oomScore(as *wire.Assignment, img cells.Image) int {
 	return 0
 }
 
+// minFree returns the number of free bytes below which a cell counts as almost full.
+func minFree(memory cells.Memory) int64 { return memory.Total / 10 }
+
 // chooseLeak returns the container that the kernel should kill next, or the zero value to leave the choice to the kernel. The kernel
 // compares processes, so for an app that leaks in many small workers, it would kill a larger process of another app again and again.
 // Forks still go first, and databases last. An app with a limit is never chosen, because that memory was reserved for it.
@@ -56,8 +60,8 @@ func chooseLeak(all []containerSize, memory cells.Memory, inShortage bool) conta
 	candidates := slices.DeleteFunc(slices.Clone(all), func(c containerSize) bool { return c.isFork || c.isProtected })
 	leak, growth := largestGrowth(candidates)
 
-	margin := memory.Total / 10
-	if slices.ContainsFunc(all, func(c containerSize) bool { return c.app == leak.app && c.isMarked }) {
+	margin := minFree(memory)
+	if slices.ContainsFunc(all, func(c containerSize) bool { return c.app == leak.app && c.isJustMarked }) {
 		margin = memory.Total / 5 // the kill of a small worker frees some memory before the agent hears of the kill
 	}
 	if slices.ContainsFunc(all, func(c containerSize) bool { return c.app == leak.app && c.isBlamed }) {
@@ -87,11 +91,17 @@ func (a *Agent) watchForLeak(ctx context.Context) {
 // markLeak gives leakOOMScore to the result of chooseLeak, and takes it from any other container. The caller holds a.shortage.mu.
 func (a *Agent) markLeak(all []containerSize) {
 	short := &a.shortage
-	for i := range all {
-		all[i].isMarked = all[i].instance == short.marked
+	memory := a.cfg.Memory()
+	if memory.Free < minFree(memory) {
+		short.fullAt = time.Now()
 	}
 
-	leak := chooseLeak(all, a.cfg.Memory(), short.isOngoing()).instance
+	wasFull := time.Since(short.fullAt) < shortageTime // or an app that has grown once would stay marked on a busy cell
+	for i := range all {
+		all[i].isJustMarked = wasFull && all[i].instance == short.marked
+	}
+
+	leak := chooseLeak(all, memory, short.isOngoing()).instance
 	if former := short.marked; former != nil && former != leak {
 		former.setOOMScore(*former.oomScore.Load())
 	}

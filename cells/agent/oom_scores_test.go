@@ -4,10 +4,13 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"lattice/app"
 	"lattice/app/wire"
 	"lattice/cells"
+	"lattice/cells/agent/lifecycle"
 )
 
 func TestOOMScore(t *testing.T) {
@@ -45,7 +48,7 @@ func TestChooseLeak(t *testing.T) {
 		none     = containerSize{}
 		leak     = containerSize{app: "leak", bytes: 300, usual: 20}
 		blamed   = containerSize{app: "leak", bytes: 300, usual: 20, isBlamed: true}
-		marked   = containerSize{app: "leak", bytes: 300, usual: 20, isMarked: true}
+		marked   = containerSize{app: "leak", bytes: 300, usual: 20, isJustMarked: true}
 		large    = containerSize{app: "large", bytes: 600, usual: 550}
 		first    = containerSize{app: "scaled", bytes: 150}
 		second   = containerSize{app: "scaled", bytes: 160}
@@ -84,6 +87,42 @@ func TestChooseLeak(t *testing.T) {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}
 	}
+}
+
+// A cell may stay between 80% and 90% full for days. An app that has grown once must not be the next leak's victim all that time.
+func TestLeakMarkEndsOnABusyCell(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		grown := new(instance)
+		grown.current.Store(new(lifecycle.State))
+		grown.oomScore.Store(new(0))
+		a := new(Agent)
+
+		for _, step := range []struct {
+			name     string
+			after    time.Duration
+			free     int64
+			hasKill  bool
+			isMarked bool
+		}{
+			{name: "a busy cell", free: 150},
+			{name: "another app's spike", after: usageInterval, free: 50, isMarked: true},
+			{name: "just after the spike", after: usageInterval, free: 150, isMarked: true},
+			{name: "long after the spike", after: shortageTime, free: 150},
+			{name: "another app's kill", after: usageInterval, free: 150, hasKill: true, isMarked: true},
+			{name: "the end of the shortage", after: shortageTime, free: 150},
+		} {
+			time.Sleep(step.after)
+			a.cfg.Memory = func() cells.Memory { return cells.Memory{Total: 1000, Free: step.free} }
+			if step.hasKill {
+				a.shortage.at = time.Now()
+			}
+
+			a.markLeak([]containerSize{{instance: grown, app: "grown", bytes: 150, usual: 20}})
+			if isMarked := a.shortage.marked == grown; isMarked != step.isMarked {
+				t.Errorf("%s: the app is marked: %t, want %t", step.name, isMarked, step.isMarked)
+			}
+		}
+	})
 }
 
 func TestChooseLeakKeepsTheOrder(t *testing.T) {
