@@ -122,9 +122,6 @@ func (r *Runner) goBack(ctx context.Context, l *runningRelease, p rollback) erro
 	if !p.RestoreData && slices.ContainsFunc(p.apps, func(e entry) bool { return e.After.App.WritesData() }) {
 		l.printf("The data in volumes isn't rolled back, and may have been changed since release %d.", p.target.Number)
 	}
-	if _, err := chooseSnapshots(p.target, p.undone); err == nil && !p.RestoreData && !p.target.ByHand {
-		l.printf("To take the data back as well, run 'ltc rollback --project %s %d --restore-data'.", p.Project, p.target.Number)
-	}
 	for _, note := range p.notes {
 		l.printf("%s", note)
 	}
@@ -175,6 +172,10 @@ func (r *Runner) goBack(ctx context.Context, l *runningRelease, p rollback) erro
 		return err
 	}
 	r.reportPages(ctx, l)
+
+	if !p.RestoreData && !p.target.ByHand && r.planData(&p) == nil {
+		l.printf("To take the data back as well, run 'ltc rollback --project %s %d --restore-data'.", p.Project, p.target.Number)
+	}
 	return nil
 }
 

@@ -114,10 +114,7 @@ func (r *Runner) planRollback(req app.ProjectRollback) (p rollback, err error) {
 	}
 
 	if req.RestoreData {
-		if p.snapshots, err = chooseSnapshots(p.target, p.undone); err != nil {
-			return p, err
-		}
-		if p.part, err = r.choosePart(p); err != nil {
+		if err := r.planData(&p); err != nil {
 			return p, err
 		}
 	}
@@ -154,6 +151,15 @@ func (r *Runner) asOfToday(earlier app.App) app.App {
 		earlier = r.cfg.Scheduler.WithDatabasesOf(*now, earlier)
 	}
 	return r.cfg.Scheduler.WithConversions(earlier)
+}
+
+// planData sets p.snapshots and p.part, or says why the data of p.target can't be restored.
+func (r *Runner) planData(p *rollback) (err error) {
+	if p.snapshots, err = chooseSnapshots(p.target, p.undone); err != nil {
+		return err
+	}
+	p.part, err = r.choosePart(*p)
+	return err
 }
 
 // choosePart returns the data that a rollback restores. Only the apps of the undone releases and their dependencies can have changed any.

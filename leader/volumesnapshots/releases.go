@@ -181,8 +181,8 @@ func (k *Keeper) checkSameDatabases(a app.App) error {
 	return nil
 }
 
-// ChoosePart is app.ChooseRestorePart for the apps with these names, and those that they depend on. It also fails if a database
-// in the part can no longer be restored to its moment.
+// ChoosePart is app.ChooseRestorePart for the apps with these names, and those that they depend on. It also fails if a volume
+// in the part has lost its snapshot, or a database can no longer be restored to its moment.
 func (k *Keeper) ChoosePart(
 	names []string, all []app.ReleaseSnapshot, only []string, remedy func(part string) app.Remedy,
 ) (app.RestorePart, error) {
@@ -190,7 +190,30 @@ func (k *Keeper) ChoosePart(
 	if err != nil {
 		return part, err
 	}
+	if err := k.checkSnapshotsExist(part); err != nil {
+		return part, err
+	}
 	return part, k.checkMoments(part, remedy)
+}
+
+// checkSnapshotsExist returns an error if a snapshot of the part was deleted. A volume that is moving, or whose cell is down, passes:
+// restore waits for it, and checks it then.
+func (k *Keeper) checkSnapshotsExist(part app.RestorePart) error {
+	for _, v := range k.volumes.List() {
+		isSettled := v.Image != nil && v.Image.Live && !v.CellUnavailable
+		for _, s := range part.Snapshots {
+			if isSettled && slices.Contains(s.Volumes, v.ID) && !k.hasSnapshot(v.StoredVolume, s.Name) {
+				return fmt.Errorf("nothing was rolled back: %w", notFound(v.StoredVolume, s.Name))
+			}
+		}
+	}
+	return nil
+}
+
+// hasSnapshot reports whether the volume's cell has listed the snapshot in its last report.
+func (k *Keeper) hasSnapshot(v app.StoredVolume, name string) bool {
+	_, has := k.volumes.ReportedSnapshot(v.ID, name)[v.Cell]
+	return has
 }
 
 // VolumesOf returns the volumes that the apps with these names mount, or reach through the apps that they depend on.
@@ -224,7 +247,7 @@ func (k *Keeper) volumesOf(s app.ReleaseSnapshot) (group []app.StoredVolume, err
 		if err != nil { // it was deleted
 			continue
 		}
-		if _, has := k.volumes.ReportedSnapshot(id, s.Name)[v.Cell]; !has {
+		if !k.hasSnapshot(v, s.Name) {
 			return nil, notFound(v, s.Name)
 		}
 		group = append(group, v)

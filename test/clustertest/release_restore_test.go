@@ -1,6 +1,7 @@
 package clustertest_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -57,6 +58,33 @@ func TestRollbackOfAProjectSaysHowItsDataGoesBack(t *testing.T) {
 		d = must(s.RollBackProject(t.Context(), app.ProjectRollback{Project: "shop", Release: 1, RestoreData: true}))(t)
 		expectDeploy(t, s.Client, d, app.ReleaseSucceeded, "from before release 2")
 		s.expectSchema("old")
+	})
+}
+
+func TestRollbackOfAProjectOffersNoRestoreThatWouldFail(t *testing.T) {
+	tier.Integration(t)
+	needs.Btrfs(t)
+	clustertest.Virtual(t, func(t *testing.T) {
+		ctx := t.Context()
+		s := newMigratingShop(t)
+		must(0, s.up(map[string]string{"JOB": "old"}))(t)
+		must(0, s.up(map[string]string{"WEB": "new", "JOB": "new"}))(t)
+		must(0, s.up(map[string]string{"WEB": "newer", "JOB": "newer"}))(t)
+
+		oldest := slices.Min(snapshotNames(t, s.Cluster, "data.shop", app.SnapshotUpdate))
+		must(0, s.RemoveSnapshot(ctx, findVolume(t, s.Cluster, "data.shop").ID, oldest))(t)
+		time.Sleep(10 * time.Second)
+
+		d := must(s.RollBackProject(ctx, app.ProjectRollback{Project: "shop", Release: 1}))(t)
+		if text := expectDeploy(t, s.Client, d, app.ReleaseSucceeded, "isn't rolled back"); strings.Contains(text, "--restore-data") {
+			t.Errorf("the rollback offers data whose snapshot is gone:\n%s", text)
+		}
+
+		_, err := s.RollBackProject(ctx, app.ProjectRollback{Project: "shop", Release: 1, RestoreData: true})
+		if !errors.Is(err, app.ErrNotFound) || !strings.Contains(err.Error(), oldest) {
+			t.Errorf("got the error %v, want a refusal that names %s", err, oldest)
+		}
+		s.expectSchema("newer")
 	})
 }
 
