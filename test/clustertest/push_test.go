@@ -217,6 +217,7 @@ func TestGitPushAfterAFailover(t *testing.T) {
 	}
 	ann := newPusher(t, c, c.Client)
 	leader := c.Leader()
+	must(0, c.Drain(t.Context(), leader.Name, 0))(t) // its cell stops with it, and couldn't end a build there
 	push := "git push ssh://git@" + c.Standbys()[0].SSH + "/shop main"
 	ann.commit("one", "")
 	ann.must(push)
