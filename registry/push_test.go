@@ -44,11 +44,15 @@ func (b *testBrain) blob(t *testing.T, content string) *httptest.ResponseRecorde
 func (b *testBrain) stall(t *testing.T, method, path string) (finish func(body string) int) {
 	from, to := io.Pipe()
 	status := make(chan int, 1)
-	go func() {
+	var request sync.WaitGroup
+	request.Go(func() {
 		status <- b.send(t, method, path, from).Code
 		from.Close()
-	}()
-	t.Cleanup(func() { to.Close() })
+	})
+	t.Cleanup(func() {
+		to.Close()
+		request.Wait() // the request may still write to the test's directory
+	})
 
 	to.Write(nil)
 	return func(body string) int {
