@@ -12,9 +12,11 @@ import (
 	"lattice/app"
 	"lattice/test/clustertest"
 	"lattice/test/fakehost"
+	"lattice/test/tier"
 )
 
 func TestDatabaseResults(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	for name, test := range map[string]func(*databaseCluster){
 		"bindings":            (*databaseCluster).testRollbackKeepsBindings,

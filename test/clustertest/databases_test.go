@@ -16,6 +16,7 @@ import (
 	"lattice/app"
 	"lattice/test/clustertest"
 	"lattice/test/fakehost"
+	"lattice/test/tier"
 )
 
 // These tests are about what the brain does with a database. The engines' scripts run in test/e2e.
@@ -156,6 +157,7 @@ func (c *databaseCluster) refuses(why string) func(any, error) {
 func ignoreStep(string) {}
 
 func TestDatabaseUpgradeAndRollback(t *testing.T) {
+	tier.Integration(t)
 	clustertest.Virtual(t, testDatabaseUpgradeAndRollback)
 }
 
@@ -236,6 +238,7 @@ func TestDatabaseUpgradeWithoutRoomForATrial(t *testing.T) {
 }
 
 func TestInterruptedDatabaseUpgrade(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	for _, fault := range []string{"cancel", "brain", "cell", "stop"} {
 		t.Run(fault, func(t *testing.T) {

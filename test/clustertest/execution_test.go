@@ -25,6 +25,7 @@ import (
 
 //test:race
 func TestLeaderCarriesOutPlans(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	for name, test := range map[string]func(*busyShop){
 		"closed terminal":    (*busyShop).testPlanOutlastsItsCommand,

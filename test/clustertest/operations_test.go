@@ -21,6 +21,7 @@ import (
 	"lattice/apply/prepare"
 	"lattice/apply/source"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 // A busyShop deploys versions of the project shop, each with a migration that takes two minutes.
@@ -48,6 +49,7 @@ volumes: {data: {}}
 
 //test:race
 func TestOperationsMeet(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	for name, test := range map[string]func(*busyShop){
 		"second up":          (*busyShop).testSecondUpWaits,

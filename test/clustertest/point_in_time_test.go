@@ -18,6 +18,7 @@ import (
 	"lattice/app"
 	"lattice/apply/database"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 // The WAL of a databaseCluster is one growing segment, with a line for each write: its time, and then all rows.
@@ -247,6 +248,7 @@ func TestRestoreToAPointInTime(t *testing.T) {
 
 // TestInterruptedRestoreToAPointInTime stops the leader, or cancels, at each step. No server may ever see a volume that is half replayed.
 func TestInterruptedRestoreToAPointInTime(t *testing.T) {
+	tier.Integration(t)
 	for _, as := range []string{"", "rescue"} {
 		for _, cancels := range []bool{false, true} {
 			t.Run(fmt.Sprint(as, cancels), func(t *testing.T) {
@@ -323,6 +325,7 @@ func TestArchiveMovesWithItsVolume(t *testing.T) {
 }
 
 func TestLastMinuteOutlastsTheRestoreOfABackup(t *testing.T) {
+	tier.Integration(t)
 	clustertest.Virtual(t, func(t *testing.T) {
 		c, _ := newDatabaseCluster(t)
 		saved := c.backUp()

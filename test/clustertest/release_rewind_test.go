@@ -204,6 +204,7 @@ const (
 )
 
 func TestRollbackRewindsDatabases(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	runVirtual(t, "a project", func(t *testing.T) {
 		s := newRewindingShop(t)

@@ -21,6 +21,7 @@ import (
 	"lattice/apply/prepare"
 	"lattice/apply/source"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 // A checkedShop has a migration, and a site that answers with the status in its variable.
@@ -45,6 +46,7 @@ services:
 `
 
 func TestReleasesAreChecked(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	for name, test := range map[string]func(*checkedShop){
 		"failed migration":    (*checkedShop).testFailedMigrationGoesBack,
