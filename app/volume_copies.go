@@ -93,7 +93,21 @@ type Snapshot struct {
 
 // SnapshotName returns the name of snapshots that are taken at a time, such as 20261224t033000000z.
 func SnapshotName(at time.Time) string {
-	return strings.ReplaceAll(at.UTC().Format("20060102t150405.000z"), ".", "")
+	return strings.ReplaceAll(at.UTC().Format(snapshotTimeLayout), ".", "")
+}
+
+// snapshotTimeLayout has a full stop, which names leave out, because package time only knows fractions after one.
+const snapshotTimeLayout = "20060102t150405.000z"
+
+// SnapshotTime returns the time in a result of SnapshotName or KeptSnapshotName, in UTC, to the millisecond. ok is false for other names.
+func SnapshotTime(name string) (at time.Time, ok bool) {
+	stamp, _, _ := strings.Cut(name, "-")
+	fraction := strings.Index(snapshotTimeLayout, ".")
+	if len(stamp) < fraction {
+		return time.Time{}, false
+	}
+	at, err := time.Parse(snapshotTimeLayout, stamp[:fraction]+"."+stamp[fraction:])
+	return at, err == nil
 }
 
 // A VolumeImage is the state of a volume with snapshots on a particular cell.

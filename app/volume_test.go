@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"lattice/app"
 )
@@ -156,4 +157,18 @@ func FuzzParseVolume(f *testing.F) {
 			t.Fatalf("%+v: host %q, directory %q, %v", v, host, dir, err)
 		}
 	})
+}
+
+func TestSnapshotTime(t *testing.T) {
+	want := time.Date(2026, 12, 24, 3, 30, 1, 790e6, time.UTC)
+	for _, name := range []string{app.SnapshotName(want), app.KeptSnapshotName(want, app.SnapshotUpdate)} {
+		if got, ok := app.SnapshotTime(name); !ok || !got.Equal(want) {
+			t.Errorf("%s: got %v and %v, want %v", name, got, ok, want)
+		}
+	}
+	for _, name := range []string{"", "-update", "before-the-move", "20261224t033001", "20261324t033001790z"} {
+		if got, ok := app.SnapshotTime(name); ok {
+			t.Errorf("%q: got %v, want no time", name, got)
+		}
+	}
 }

@@ -67,7 +67,7 @@ TIME is a local time such as 14:01, 14:01:30 or "2026-12-24 14:01", a time with 
 2026-12-24T14:01:00Z, or how long ago, such as "10m ago". Nothing that happened after it is restored.`
 
 // AtFlag adds the option --at, which has the same meaning in every command that restores data. *at gets the first instant of the second
-// that the user has named, in the local zone, and stays zero without the option.
+// that the user has named, or the fraction of an RFC 3339 timestamp. It's in the local zone, and stays zero without the option.
 func AtFlag(cmd *cobra.Command, at *time.Time, usage string) {
 	cmd.Flags().Func("at", usage, func(text string) (err error) {
 		*at, err = parseMoment(text, time.Now())
@@ -81,7 +81,10 @@ func parseMoment(text string, now time.Time) (time.Time, error) {
 		return time.Time{}, errors.New(`use a time such as 14:01, "2026-12-24 14:01" or "10m ago"`)
 	}
 
-	t = t.In(now.Location()).Truncate(time.Second)
+	t = t.In(now.Location())
+	if _, err := time.Parse(time.RFC3339Nano, text); err != nil { // only a full timestamp names a fraction on purpose
+		t = t.Truncate(time.Second)
+	}
 	if t.After(now) {
 		return time.Time{}, fmt.Errorf("%s is in the future: it's %s now", t.Format(app.MomentLayout), now.Format(app.MomentLayout))
 	}

@@ -50,7 +50,7 @@ func FuzzParseUntil(f *testing.F) {
 func TestParseMoment(t *testing.T) {
 	now := time.Date(2026, 12, 24, 18, 0, 0, 5e8, time.FixedZone("", 3600))
 	for text, want := range map[string]string{
-		"14:02": "2026-12-24T14:02:00+01:00", "1s ago": "2026-12-24T17:59:59+01:00", "2026-12-24T13:02:00.9Z": "2026-12-24T14:02:00+01:00",
+		"14:02": "2026-12-24T14:02:00+01:00", "1s ago": "2026-12-24T17:59:59+01:00", "2026-12-24T13:02:00.9Z": "2026-12-24T14:02:00.9+01:00",
 		"18:01": "", "soon": "",
 	} {
 		got, err := parseMoment(text, now)

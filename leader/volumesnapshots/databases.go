@@ -34,20 +34,30 @@ func (k *Keeper) noteMoments(project string, uses []app.DataUse, group []app.Sto
 		if moments == nil {
 			moments = map[string]time.Time{}
 		}
-		moments[v.App] = k.timeOn(v.Cell)
+		moments[v.App] = k.timeOn(v.Cell, time.Now().UTC())
 	}
 	return moments
 }
 
-// timeOn returns the time by a cell's clock. If that is behind, a migration would otherwise seem to be from before its release.
-func (k *Keeper) timeOn(cell string) time.Time {
-	now := time.Now().UTC()
+// timeOn converts a time of the leader to a cell's clock. If that is behind, a migration would otherwise seem to be from
+// before its release.
+func (k *Keeper) timeOn(cell string, at time.Time) time.Time {
 	for _, c := range k.sched.Cells() {
 		if c.ID == cell && c.HostStatus != nil {
-			return now.Add(time.Duration(c.HostStatus.ClockSkew))
+			return at.Add(time.Duration(c.HostStatus.ClockSkew))
 		}
 	}
-	return now
+	return at
+}
+
+// withoutSnapshot returns the best way back for a volume whose snapshot is gone. A database may still have that moment in its archive.
+func (k *Keeper) withoutSnapshot(v app.StoredVolume, snapshot string) app.Remedy {
+	at, hasTime := app.SnapshotTime(snapshot)
+	at = k.timeOn(v.Cell, at).Truncate(time.Millisecond)
+	if hasTime && k.databases.CanRewind(v.VolumeKey) && k.databases.CheckMoment(v.App, at) == nil {
+		return app.NewRemedy("then takes the database back to the same moment", "database", "restore", v.App, "--at", at.Format(time.RFC3339Nano))
+	}
+	return app.NewRemedy("lists the snapshots that it still has", "volume", "snapshots", v.VolumeKey.String())
 }
 
 // checkMoments returns an app.ErrInvalid if a database can't be restored to its moment. remedy is as for app.ChooseRestorePart.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 
 	"lattice/app"
@@ -78,7 +79,7 @@ func (k *Keeper) releaseGroup(project string, uses []app.DataUse) (group []app.S
 
 	ids := k.sched.ReleaseVolumes(project, uses)
 	for _, v := range k.volumes.List() {
-		isReady := v.Image != nil && v.Image.Live && v.Policy.Snapshots && !v.CellUnavailable && v.State != app.VolumeSpare
+		isReady := isSettled(v) && v.Policy.Snapshots && v.State != app.VolumeSpare
 		if isReady && app.ProjectOf(v.Owner()) == project && slices.Contains(ids, v.ID) {
 			group = append(group, v.StoredVolume)
 		}
@@ -162,11 +163,15 @@ func (k *Keeper) checkOwnPart(name string, only []string) error {
 		return err
 	}
 
-	part, err := k.ChoosePart([]string{name}, []app.ReleaseSnapshot{{Name: snapshot, Volumes: idsOf(group)}}, only, partRemedy(name))
-	if err == nil && len(part.GoesBack) < len(group) {
+	own := []app.ReleaseSnapshot{{Name: snapshot, Volumes: idsOf(group)}}
+	part, err := app.ChooseRestorePart(k.withDependencies([]string{name}), k.volumes.List(), own, only, partRemedy(name))
+	if err != nil {
+		return err
+	}
+	if len(part.GoesBack) < len(group) {
 		return app.Invalid("nothing was rolled back, because these volumes only go back together: %s", namesOf(group))
 	}
-	return err
+	return k.checkSnapshotsExist(part, nil)
 }
 
 // checkSameDatabases returns an error if the revision that belongs to the data of a has other databases or passwords.
@@ -190,25 +195,42 @@ func (k *Keeper) ChoosePart(
 	if err != nil {
 		return part, err
 	}
-	if err := k.checkSnapshotsExist(part); err != nil {
+	if err := k.checkSnapshotsExist(part, remedy); err != nil {
 		return part, err
 	}
 	return part, k.checkMoments(part, remedy)
 }
 
-// checkSnapshotsExist returns an error if a snapshot of the part was deleted. A volume that is moving, or whose cell is down, passes:
-// restore waits for it, and checks it then.
-func (k *Keeper) checkSnapshotsExist(part app.RestorePart) error {
+// checkSnapshotsExist returns an app.ErrInvalid with the remaining ways back if a snapshot of the part was deleted. A volume that is
+// moving, or whose cell is down, passes: restore waits for it, and checks it then. remedy is nil if the volumes only go back together.
+func (k *Keeper) checkSnapshotsExist(part app.RestorePart, remedy func(part string) app.Remedy) error {
+	var lost []string
+	var remedies []app.Remedy
+	others := slices.Clone(part.GoesBack)
 	for _, v := range k.volumes.List() {
-		isSettled := v.Image != nil && v.Image.Live && !v.CellUnavailable
-		for _, s := range part.Snapshots {
-			if isSettled && slices.Contains(s.Volumes, v.ID) && !k.hasSnapshot(v.StoredVolume, s.Name) {
-				return fmt.Errorf("nothing was rolled back: %w", notFound(v.StoredVolume, s.Name))
-			}
+		i := slices.IndexFunc(part.Snapshots, func(s app.ReleaseSnapshot) bool { return slices.Contains(s.Volumes, v.ID) })
+		if i < 0 || !isSettled(v) || k.hasSnapshot(v.StoredVolume, part.Snapshots[i].Name) {
+			continue
 		}
+
+		name, snapshot := v.VolumeKey.String(), part.Snapshots[i].Name
+		lost = append(lost, name+" no longer has the snapshot "+snapshot)
+		remedies = append(remedies, k.withoutSnapshot(v.StoredVolume, snapshot))
+		others = slices.DeleteFunc(others, func(other string) bool { return other == name })
 	}
-	return nil
+	if len(lost) == 0 {
+		return nil
+	}
+
+	problem := "nothing was rolled back, because " + strings.Join(lost, ", and ")
+	if len(others) == 0 || remedy == nil {
+		return app.WithRemedies(app.Invalid("%s, so roll back without --restore-data", problem), remedies...)
+	}
+	return app.WithRemedies(app.Invalid("%s", problem), slices.Insert(remedies, 0, remedy(strings.Join(others, ",")))...)
 }
+
+// isSettled reports whether a volume with snapshots is writable on a cell that is up.
+func isSettled(v app.VolumeStatus) bool { return v.Image != nil && v.Image.Live && !v.CellUnavailable }
 
 // hasSnapshot reports whether the volume's cell has listed the snapshot in its last report.
 func (k *Keeper) hasSnapshot(v app.StoredVolume, name string) bool {

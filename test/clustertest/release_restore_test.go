@@ -81,7 +81,7 @@ func TestRollbackOfAProjectOffersNoRestoreThatWouldFail(t *testing.T) {
 		}
 
 		_, err := s.RollBackProject(ctx, app.ProjectRollback{Project: "shop", Release: 1, RestoreData: true})
-		if !errors.Is(err, app.ErrNotFound) || !strings.Contains(err.Error(), oldest) {
+		if !errors.Is(err, app.ErrInvalid) || !strings.Contains(err.Error(), oldest) {
 			t.Errorf("got the error %v, want a refusal that names %s", err, oldest)
 		}
 		s.expectSchema("newer")

@@ -1,6 +1,7 @@
 package clustertest_test
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -274,6 +275,54 @@ func TestRollbackRewindsDatabasesWithSnapshots(t *testing.T) {
 			t.Error(out)
 		}
 		s.expect("1 old, old in 2, old in 1")
+	})
+}
+
+func TestRollbackWithoutItsSnapshotNamesTheWaysBack(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	needs.Btrfs(t)
+
+	// refuse deletes the snapshot of stats from before a release, and returns the commands that the rollback offers instead.
+	refuse := func(s *rewindingShop) (commands []string) {
+		t := s.t
+		turnSnapshotsOn(t, s.Cluster, "stats.shop/data/0")
+		time.Sleep(time.Minute)
+		must(0, s.up(map[string]string{"WEB": "new"}))(t)
+		snapshot := slices.Max(snapshotNames(t, s.Cluster, "stats.shop/data/0", app.SnapshotUpdate))
+		must(0, s.RemoveSnapshot(t.Context(), findVolume(t, s.Cluster, "stats.shop/data/0").ID, snapshot))(t)
+		time.Sleep(10 * time.Second)
+
+		_, err := s.RollBackProject(t.Context(), app.ProjectRollback{Project: "shop", RestoreData: true})
+		if !errors.Is(err, app.ErrInvalid) {
+			t.Fatalf("got the error %v, want a refusal", err)
+		}
+		s.expect(notRewound)
+
+		_, remedies := app.SplitRemedies(err)
+		for _, r := range remedies {
+			commands = append(commands, strings.Join(r.Command, " "))
+		}
+		if len(commands) != 2 || commands[0] != "rollback --project shop 1 --restore-data --only db.shop/data/0" {
+			t.Fatalf("got the commands %q", commands)
+		}
+		return commands
+	}
+
+	runVirtual(t, "with point-in-time recovery", func(t *testing.T) {
+		s := newRewindingShop(t)
+		at := must(time.Parse("database restore stats.shop --at "+time.RFC3339, refuse(s)[1]))(t)
+		expectDeploy(t, s.Client, s.rollBackProject("db.shop/data/0"), app.ReleaseSucceeded, "db.shop has its data as of")
+		must(s.RestoreDatabase(t.Context(), "stats.shop", api.DatabaseRestore{At: at}, ignoreStep))(t)
+		s.expect(rewound)
+	})
+
+	runVirtual(t, "without it", func(t *testing.T) {
+		s := newRewindingShop(t)
+		must(s.SetDatabaseRecovery(t.Context(), "stats.shop", api.RecoverySettings{}))(t)
+		if got := refuse(s)[1]; got != "volume snapshots stats.shop/data/0" {
+			t.Errorf("got the command %q", got)
+		}
 	})
 }
 

@@ -3,6 +3,7 @@ package e2e
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"testing"
 
 	"lattice/test/tier"
@@ -53,4 +54,31 @@ func TestRollbackUndoesAMigrationOfADefaultDatabase(t *testing.T) {
 	u.isRefused("ltc volume rollback db --at "+u.mark()+" 2>&1", "database restore db.postgres --at")
 	u.sh("ltc database rollback db --yes")
 	u.expect("lost lost")
+}
+
+func TestRowsComeBackWithoutTheReleasesSnapshot(t *testing.T) {
+	tier.Long(t, "data")
+	t.Parallel()
+	a := newLab(t, "a").host("a")
+	a.up()
+	u := newRewinder(t, a)
+	if err := os.WriteFile(filepath.Join(u.folder, "compose.yaml"), []byte(migratingProject), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	u.create()
+	u.sh("ltc volume set db --snapshots on")
+	u.sh("ltc database bind web db; ltc database bind migrate db; ltc compose up -d")
+	u.awaitWindow()
+
+	u.add("db", "one")
+	u.sh(`FIRST="UPDATE words SET word = 'lost'" ltc compose up -d`)
+	u.expect("lost")
+	u.sh(`ltc volume snapshots remove db "$(ltc volume snapshots db | grep -o '[0-9t]*z-update' | sort | tail -1)"`)
+
+	refusal := u.sh("! ltc rollback --project postgres --restore-data 2>&1")
+	has(t, refusal, "no longer has the snapshot", "so roll back without --restore-data")
+	t.Log(refusal)
+	u.sh("ltc rollback --project postgres")
+	u.sh("%s --yes", regexp.MustCompile(`ltc database restore [^']+`).FindString(refusal))
+	u.expect("one")
 }
