@@ -2,6 +2,7 @@ package app
 
 import (
 	"errors"
+	"slices"
 	"strings"
 
 	"lattice/app/human"
@@ -51,6 +52,14 @@ func WithRemedies(err error, remedies ...Remedy) error {
 		advice = append(advice, r.Advice("ltc"))
 	}
 	return &RemedyError{Err: err, Message: err.Error() + ": " + strings.Join(advice, ", and "), Remedies: remedies}
+}
+
+// AddRemedy returns err, which must not be nil, with one more remedy after those that WithRemedies has given it.
+func AddRemedy(err error, remedy Remedy) error {
+	if e, ok := err.(*RemedyError); ok {
+		return WithRemedies(e.Err, append(slices.Clip(e.Remedies), remedy)...)
+	}
+	return WithRemedies(err, remedy)
 }
 
 // SplitRemedies returns the remedies of err, and its message without them. Of joined errors, only the first one with remedies is split.

@@ -29,7 +29,7 @@ func ChooseRestorePart(
 		var chosen []string
 		for _, v := range volumes {
 			isNamed := len(only) == 0 || slices.ContainsFunc(names(v), func(name string) bool { return slices.Contains(only, name) })
-			item := s.itemFor(v)
+			item := s.ItemFor(v)
 			if !isNamed || v.State == VolumeSpare || !v.IsCurrent() || item == "" || slices.Contains(p.GoesBack, v.VolumeKey.String()) {
 				continue
 			}
@@ -48,7 +48,7 @@ func ChooseRestorePart(
 	case len(unknown) > 0:
 		return p, Invalid("nothing was rolled back, because %.200q is no app or volume with a snapshot from then", unknown[0])
 	case len(p.GoesBack) == 0:
-		return p, Invalid("no volume has a snapshot from then, or those that had one were deleted or replaced: leave out --restore-data")
+		return p, Invalid("no volume has a snapshot from then, or those that had one were deleted or replaced")
 	case len(only) > 0 || len(p.Stays) == 0:
 		return p, nil
 	}
@@ -61,8 +61,8 @@ func ChooseRestorePart(
 // databaseVolume matches the names that a managed database gives its own volumes. A user may have mounted others.
 var databaseVolume = lazyRegexp(`^data(-\d+)?$`)
 
-// itemFor returns the one of Items that has the data of v, or "".
-func (s ReleaseSnapshot) itemFor(v VolumeStatus) string {
+// ItemFor returns the one of Items that has the data of v, or "".
+func (s ReleaseSnapshot) ItemFor(v VolumeStatus) string {
 	if slices.Contains(s.Volumes, v.ID) {
 		return v.ID
 	}

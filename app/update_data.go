@@ -75,6 +75,15 @@ func (s ReleaseSnapshot) Only(keep func(item string) bool) ReleaseSnapshot {
 	return part
 }
 
+// WithDatabase returns s with the moment at for the database with a unique name. It doesn't modify s.
+func (s ReleaseSnapshot) WithDatabase(name string, at time.Time) ReleaseSnapshot {
+	databases := map[string]time.Time{}
+	maps.Copy(databases, s.Databases)
+	databases[name] = at
+	s.Databases = databases
+	return s
+}
+
 // DatabasesIn returns the Databases of all the snapshots, of which no two may have the same one. The result isn't nil.
 func DatabasesIn(snapshots []ReleaseSnapshot) map[string]time.Time {
 	all := map[string]time.Time{}

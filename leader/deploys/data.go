@@ -317,7 +317,7 @@ func chooseSnapshots(target record, laterNewestFirst []record) (chosen []record,
 
 	if len(chosen) == 0 || chosen[0].OnChangedData {
 		return nil, app.Invalid("nothing was rolled back, because the data of release %d has no snapshot, or was already restored: "+
-			"leave out --restore-data, or choose a snapshot from 'ltc volume snapshots --project %s'", target.Number, target.Project)
+			"choose a snapshot from 'ltc volume snapshots --project %s'", target.Number, target.Project)
 	}
 	return chosen, nil
 }

@@ -115,7 +115,7 @@ func (r *Runner) planRollback(req app.ProjectRollback) (p rollback, err error) {
 
 	if req.RestoreData {
 		if err := r.planData(&p); err != nil {
-			return p, err
+			return p, app.AddRemedy(err, withoutData(p.target))
 		}
 	}
 
@@ -143,6 +143,11 @@ func (r *Runner) planRollback(req app.ProjectRollback) (p rollback, err error) {
 		}
 	}
 	return p, nil
+}
+
+// withoutData returns the plain rollback to a release. It needs the number, because the default differs from that of a restore.
+func withoutData(target record) app.Remedy {
+	return app.NewRemedy("only takes the apps back, without their data", "rollback", "--project", target.Project, strconv.Itoa(target.Number))
 }
 
 // asOfToday returns an earlier version of an app with what a rollback leaves alone: where its data is, and which databases it has.
@@ -184,7 +189,7 @@ func (r *Runner) choosePart(p rollback) (app.RestorePart, error) {
 // errNoDataByHand refuses to restore the data of a change by hand, and names the deploy before it if that has the data.
 func (r *Runner) errNoDataByHand(target record) error {
 	name := target.Members[0]
-	advice := fmt.Sprintf("leave out --restore-data, or choose a snapshot from 'ltc volume snapshots --project %s'", target.Project)
+	advice := withoutData(target).Advice("ltc") + ", or choose a snapshot from 'ltc volume snapshots --project " + target.Project + "'"
 
 	history := r.historyOf(target.Project)
 	i := slices.IndexFunc(history, func(rec record) bool {

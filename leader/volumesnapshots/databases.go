@@ -50,14 +50,10 @@ func (k *Keeper) timeOn(cell string, at time.Time) time.Time {
 	return at
 }
 
-// withoutSnapshot returns the best way back for a volume whose snapshot is gone. A database may still have that moment in its archive.
-func (k *Keeper) withoutSnapshot(v app.StoredVolume, snapshot string) app.Remedy {
-	at, hasTime := app.SnapshotTime(snapshot)
-	at = k.timeOn(v.Cell, at).Truncate(time.Millisecond)
-	if hasTime && k.databases.CanRewind(v.VolumeKey) && k.databases.CheckMoment(v.App, at) == nil {
-		return app.NewRemedy("then takes the database back to the same moment", "database", "restore", v.App, "--at", at.Format(time.RFC3339Nano))
-	}
-	return app.NewRemedy("lists the snapshots that it still has", "volume", "snapshots", v.VolumeKey.String())
+// mayRewind reports whether a restore to s may involve point-in-time recovery, which a deleted snapshot falls back to.
+func (k *Keeper) mayRewind(project string, s app.ReleaseSnapshot) bool {
+	left, _ := k.replaceLost(k.releases.SnapshotsToRestore(project, s))
+	return len(s.Databases) > 0 || len(app.DatabasesIn(left)) > 0
 }
 
 // checkMoments returns an app.ErrInvalid if a database can't be restored to its moment. remedy is as for app.ChooseRestorePart.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -92,7 +93,7 @@ func (k *Keeper) releaseGroup(project string, uses []app.DataUse) (group []app.S
 // app.ChooseRestorePart.
 func (k *Keeper) RestoreData(ctx context.Context, name string, only []string, may func(owner string) bool) (a app.App, err error) {
 	st, _ := k.sched.Status(name) // restoreData says if it's gone
-	if point := st.App.RestorePoint; point == nil || len(point.Snapshot.Databases) == 0 {
+	if point := st.App.RestorePoint; point == nil || !k.mayRewind(app.ProjectOf(name), point.Snapshot) {
 		return k.restoreData(ctx, name, only, may)
 	}
 
@@ -123,7 +124,7 @@ func (k *Keeper) restoreData(ctx context.Context, name string, only []string, ma
 	point := st.App.RestorePoint
 	if point == nil {
 		if err := k.checkOwnPart(name, only); err != nil {
-			return a, err
+			return a, withPlainRollback(err, st.App)
 		}
 		return k.restoreOwnData(ctx, name, may)
 	}
@@ -134,7 +135,7 @@ func (k *Keeper) restoreData(ctx context.Context, name string, only []string, ma
 	project := app.ProjectOf(name)
 	part, err := k.ChoosePart([]string{name}, k.releases.SnapshotsToRestore(project, point.Snapshot), only, partRemedy(name))
 	if err != nil {
-		return a, err
+		return a, withPlainRollback(err, st.App)
 	}
 	r := restoration{id: app.NewOperationID(), project: project, snapshots: part.Snapshots, apps: []string{name}}
 	r.step = operations.FromContext(ctx).SetStep
@@ -148,6 +149,15 @@ func (k *Keeper) restoreData(ctx context.Context, name string, only []string, ma
 		return k.releases.RecordRestore(project, point.Snapshot.Name)
 	})
 	return a, err
+}
+
+// withPlainRollback adds the rollback without data to the refusal of a restore, unless a is back at that revision already.
+func withPlainRollback(refusal error, a app.App) error {
+	if a.Revision == a.DataRevision() {
+		return refusal
+	}
+	revision := strconv.FormatUint(a.DataRevision(), 10)
+	return app.AddRemedy(refusal, app.NewRemedy("only takes the app back, without its data", "rollback", a.Name, revision))
 }
 
 func partRemedy(name string) func(part string) app.Remedy {
@@ -164,14 +174,15 @@ func (k *Keeper) checkOwnPart(name string, only []string) error {
 	}
 
 	own := []app.ReleaseSnapshot{{Name: snapshot, Volumes: idsOf(group)}}
-	part, err := app.ChooseRestorePart(k.withDependencies([]string{name}), k.volumes.List(), own, only, partRemedy(name))
-	if err != nil {
-		return err
+	if lost := k.lostSnapshots(own); len(lost) > 0 {
+		return k.errLost(lost, nil)
 	}
-	if len(part.GoesBack) < len(group) {
+
+	part, err := k.ChoosePart([]string{name}, own, only, partRemedy(name))
+	if err == nil && len(part.GoesBack) < len(group) {
 		return app.Invalid("nothing was rolled back, because these volumes only go back together: %s", namesOf(group))
 	}
-	return k.checkSnapshotsExist(part, nil)
+	return err
 }
 
 // checkSameDatabases returns an error if the revision that belongs to the data of a has other databases or passwords.
@@ -186,47 +197,23 @@ func (k *Keeper) checkSameDatabases(a app.App) error {
 	return nil
 }
 
-// ChoosePart is app.ChooseRestorePart for the apps with these names, and those that they depend on. It also fails if a volume
-// in the part has lost its snapshot, or a database can no longer be restored to its moment.
+// ChoosePart is app.ChooseRestorePart for the apps with these names, and those that they depend on. A database whose snapshot was deleted
+// goes back to the same moment with point-in-time recovery, if it can. Any other volume without its snapshot can't be in the part.
+// ChoosePart also fails if a database can no longer be restored to its moment.
 func (k *Keeper) ChoosePart(
 	names []string, all []app.ReleaseSnapshot, only []string, remedy func(part string) app.Remedy,
 ) (app.RestorePart, error) {
-	part, err := app.ChooseRestorePart(k.withDependencies(names), k.volumes.List(), all, only, remedy)
-	if err != nil {
-		return part, err
-	}
-	if err := k.checkSnapshotsExist(part, remedy); err != nil {
+	left, lost := k.replaceLost(all)
+	part, err := app.ChooseRestorePart(k.withDependencies(names), k.volumes.List(), left, only, remedy)
+	switch isIncomplete := len(lost) > 0 && len(only) == 0; {
+	case isIncomplete && len(part.GoesBack) == 0:
+		return part, k.errLost(lost, nil)
+	case isIncomplete:
+		return part, k.errLost(lost, []app.Remedy{remedy(strings.Join(part.GoesBack, ","))})
+	case err != nil:
 		return part, err
 	}
 	return part, k.checkMoments(part, remedy)
-}
-
-// checkSnapshotsExist returns an app.ErrInvalid with the remaining ways back if a snapshot of the part was deleted. A volume that is
-// moving, or whose cell is down, passes: restore waits for it, and checks it then. remedy is nil if the volumes only go back together.
-func (k *Keeper) checkSnapshotsExist(part app.RestorePart, remedy func(part string) app.Remedy) error {
-	var lost []string
-	var remedies []app.Remedy
-	others := slices.Clone(part.GoesBack)
-	for _, v := range k.volumes.List() {
-		i := slices.IndexFunc(part.Snapshots, func(s app.ReleaseSnapshot) bool { return slices.Contains(s.Volumes, v.ID) })
-		if i < 0 || !isSettled(v) || k.hasSnapshot(v.StoredVolume, part.Snapshots[i].Name) {
-			continue
-		}
-
-		name, snapshot := v.VolumeKey.String(), part.Snapshots[i].Name
-		lost = append(lost, name+" no longer has the snapshot "+snapshot)
-		remedies = append(remedies, k.withoutSnapshot(v.StoredVolume, snapshot))
-		others = slices.DeleteFunc(others, func(other string) bool { return other == name })
-	}
-	if len(lost) == 0 {
-		return nil
-	}
-
-	problem := "nothing was rolled back, because " + strings.Join(lost, ", and ")
-	if len(others) == 0 || remedy == nil {
-		return app.WithRemedies(app.Invalid("%s, so roll back without --restore-data", problem), remedies...)
-	}
-	return app.WithRemedies(app.Invalid("%s", problem), slices.Insert(remedies, 0, remedy(strings.Join(others, ",")))...)
 }
 
 // isSettled reports whether a volume with snapshots is writable on a cell that is up.
@@ -334,7 +321,7 @@ func (k *Keeper) restore(ctx context.Context, r restoration, commit func(schedul
 
 	data := scheduler.DataRestore{ID: r.id, Databases: app.DatabasesIn(r.snapshots)}
 	if len(group)+len(data.Databases) == 0 {
-		return app.Invalid("the volumes that had the snapshots were deleted or replaced: leave out --restore-data")
+		return app.Invalid("nothing was rolled back, because the volumes that had the snapshots were deleted or replaced")
 	}
 
 	unlock, err := k.lockAndLocate(ctx, group)

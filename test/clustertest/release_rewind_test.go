@@ -278,50 +278,121 @@ func TestRollbackRewindsDatabasesWithSnapshots(t *testing.T) {
 	})
 }
 
-func TestRollbackWithoutItsSnapshotNamesTheWaysBack(t *testing.T) {
+// snapshotStats turns snapshots on for the database stats.
+func (s *rewindingShop) snapshotStats() {
+	turnSnapshotsOn(s.t, s.Cluster, statsVolume)
+	time.Sleep(time.Minute)
+}
+
+// loseSnapshot deletes the newest snapshot of a volume from before an update.
+func (s *rewindingShop) loseSnapshot(volume string) {
+	snapshot := slices.Max(snapshotNames(s.t, s.Cluster, volume, app.SnapshotUpdate))
+	must(0, s.RemoveSnapshot(s.t.Context(), findVolume(s.t, s.Cluster, volume).ID, snapshot))(s.t)
+	time.Sleep(10 * time.Second)
+}
+
+const statsVolume = "stats.shop/data/0"
+
+func TestRollbackRewindsADatabaseThatHasLostItsSnapshot(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel()
 	needs.Btrfs(t)
 
-	// refuse deletes the snapshot of stats from before a release, and returns the commands that the rollback offers instead.
-	refuse := func(s *rewindingShop) (commands []string) {
-		t := s.t
-		turnSnapshotsOn(t, s.Cluster, "stats.shop/data/0")
-		time.Sleep(time.Minute)
-		must(0, s.up(map[string]string{"WEB": "new"}))(t)
-		snapshot := slices.Max(snapshotNames(t, s.Cluster, "stats.shop/data/0", app.SnapshotUpdate))
-		must(0, s.RemoveSnapshot(t.Context(), findVolume(t, s.Cluster, "stats.shop/data/0").ID, snapshot))(t)
-		time.Sleep(10 * time.Second)
+	for name, rollBack := range map[string]func(*rewindingShop){
+		"a project": func(s *rewindingShop) {
+			expectDeploy(s.t, s.Client, s.rollBackProject(), app.ReleaseSucceeded, "stats.shop has its data as of")
+		},
+		"an app": func(s *rewindingShop) { must(s.RollbackData(s.t.Context(), "web.shop", app.RestoreData))(s.t) },
+	} {
+		runVirtual(t, name, func(t *testing.T) {
+			s := newRewindingShop(t)
+			s.snapshotStats()
+			turnSnapshotsOn(t, s.Cluster, "db.shop/data/0")
+			time.Sleep(time.Minute)
+			must(0, s.up(map[string]string{"WEB": "new"}))(t)
+			s.loseSnapshot(statsVolume)
+			s.loseSnapshot("db.shop/data/0")
 
-		_, err := s.RollBackProject(t.Context(), app.ProjectRollback{Project: "shop", RestoreData: true})
-		if !errors.Is(err, app.ErrInvalid) {
-			t.Fatalf("got the error %v, want a refusal", err)
-		}
-		s.expect(notRewound)
-
-		_, remedies := app.SplitRemedies(err)
-		for _, r := range remedies {
-			commands = append(commands, strings.Join(r.Command, " "))
-		}
-		if len(commands) != 2 || commands[0] != "rollback --project shop 1 --restore-data --only db.shop/data/0" {
-			t.Fatalf("got the commands %q", commands)
-		}
-		return commands
+			rollBack(s)
+			s.expect(rewound)
+			if _, err := s.RollbackData(t.Context(), "web.shop", app.RestoreData); !errors.Is(err, app.ErrInvalid) {
+				t.Errorf("a second restore: got %v, want a refusal", err)
+			}
+			s.expect(rewound)
+		})
 	}
 
-	runVirtual(t, "with point-in-time recovery", func(t *testing.T) {
+	runVirtual(t, "before a later snapshot", func(t *testing.T) {
 		s := newRewindingShop(t)
-		at := must(time.Parse("database restore stats.shop --at "+time.RFC3339, refuse(s)[1]))(t)
-		expectDeploy(t, s.Client, s.rollBackProject("db.shop/data/0"), app.ReleaseSucceeded, "db.shop has its data as of")
-		must(s.RestoreDatabase(t.Context(), "stats.shop", api.DatabaseRestore{At: at}, ignoreStep))(t)
+		s.snapshotStats()
+		must(0, s.up(map[string]string{"WEB": "new"}))(t)
+		s.loseSnapshot(statsVolume)
+		must(0, s.up(map[string]string{"WEB": "newer"}))(t)
+
+		d := must(s.RollBackProject(t.Context(), app.ProjectRollback{Project: "shop", Release: 1, RestoreData: true}))(t)
+		expectDeploy(t, s.Client, d, app.ReleaseSucceeded, "stats.shop has its data as of")
 		s.expect(rewound)
 	})
 
-	runVirtual(t, "without it", func(t *testing.T) {
+	runVirtual(t, "after an earlier moment", func(t *testing.T) {
 		s := newRewindingShop(t)
-		must(s.SetDatabaseRecovery(t.Context(), "stats.shop", api.RecoverySettings{}))(t)
-		if got := refuse(s)[1]; got != "volume snapshots stats.shop/data/0" {
-			t.Errorf("got the command %q", got)
+		must(0, s.up(map[string]string{"WEB": "new"}))(t)
+		s.snapshotStats()
+		must(0, s.up(map[string]string{"WEB": "newer"}))(t)
+		s.loseSnapshot(statsVolume)
+
+		d := must(s.RollBackProject(t.Context(), app.ProjectRollback{Project: "shop", Release: 1, RestoreData: true}))(t)
+		expectDeploy(t, s.Client, d, app.ReleaseSucceeded, "stats.shop has its data as of")
+		s.expect(rewound)
+	})
+}
+
+// Without its number, a plain rollback would go further back than the restore, or forward to the version that was just left.
+func TestRefusedRestoreNamesExactCommands(t *testing.T) {
+	tier.Integration(t)
+	needs.Btrfs(t)
+	clustertest.Virtual(t, func(t *testing.T) {
+		ctx := t.Context()
+		s := newRewindingShop(t)
+		must(s.SetDatabaseRecovery(ctx, "stats.shop", api.RecoverySettings{}))(t)
+		s.snapshotStats()
+		must(0, s.up(map[string]string{"WEB": "good"}))(t)
+		must(0, s.up(map[string]string{"WEB": "bad"}))(t)
+		s.loseSnapshot(statsVolume)
+
+		expectAdvice := func(err error, want ...string) {
+			t.Helper()
+			if !errors.Is(err, app.ErrInvalid) {
+				t.Fatalf("got the error %v, want a refusal", err)
+			}
+			var got []string
+			_, remedies := app.SplitRemedies(err)
+			for _, r := range remedies {
+				got = append(got, strings.Join(r.Command, " "))
+			}
+			if !slices.Equal(got, want) {
+				t.Errorf("got the commands %q, want %q", got, want)
+			}
+		}
+		restoreApp := func() error { return onlyError(s.RollbackData(ctx, "web.shop", app.RestoreData)) }
+		restoreProject := func() error {
+			return onlyError(s.RollBackProject(ctx, app.ProjectRollback{Project: "shop", RestoreData: true}))
+		}
+		const (
+			list        = "volume snapshots " + statsVolume
+			appPart     = "rollback web.shop --restore-data --only db.shop/data/0"
+			projectPart = "rollback --project shop 2 --restore-data --only db.shop/data/0"
+		)
+		expectAdvice(restoreApp(), appPart, list, "rollback web.shop 2")
+		expectAdvice(restoreProject(), projectPart, list, "rollback --project shop 2")
+		s.expect("1 bad, bad in 1, bad in 1")
+
+		for range 2 { // the advice also holds once the apps are back
+			d := must(s.RollBackProject(ctx, app.ProjectRollback{Project: "shop", Release: 2}))(t)
+			expectDeploy(t, s.Client, d, app.ReleaseSucceeded, "")
+			s.expect("1 good, good in 1, good in 1")
+			expectAdvice(restoreApp(), appPart, list)
+			expectAdvice(restoreProject(), projectPart, list, "rollback --project shop 2")
 		}
 	})
 }

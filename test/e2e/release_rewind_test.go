@@ -3,7 +3,6 @@ package e2e
 import (
 	"os"
 	"path/filepath"
-	"regexp"
 	"testing"
 
 	"lattice/test/tier"
@@ -75,10 +74,11 @@ func TestRowsComeBackWithoutTheReleasesSnapshot(t *testing.T) {
 	u.expect("lost")
 	u.sh(`ltc volume snapshots remove db "$(ltc volume snapshots db | grep -o '[0-9t]*z-update' | sort | tail -1)"`)
 
-	refusal := u.sh("! ltc rollback --project postgres --restore-data 2>&1")
-	has(t, refusal, "no longer has the snapshot", "so roll back without --restore-data")
-	t.Log(refusal)
-	u.sh("ltc rollback --project postgres")
-	u.sh("%s --yes", regexp.MustCompile(`ltc database restore [^']+`).FindString(refusal))
+	has(t, u.sh("ltc rollback web --restore-data 2>&1"), "db.postgres has its data as of")
 	u.expect("one")
+	u.sh("ltc compose stop; ltc compose start") // the migration has gone back too
+	u.expect("one")
+
+	u.sh("ltc database rollback db --yes")
+	u.expect("lost")
 }
