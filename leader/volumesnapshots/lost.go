@@ -20,7 +20,8 @@ func (k *Keeper) lostSnapshots(all []app.ReleaseSnapshot) (lost []lostSnapshot) 
 	for _, v := range k.volumes.List() {
 		i := slices.IndexFunc(all, func(s app.ReleaseSnapshot) bool { return s.ItemFor(v) != "" })
 		needsSnapshot := i >= 0 && all[i].ItemFor(v) == v.ID && v.IsCurrent()
-		if needsSnapshot && isSettled(v) && !k.hasSnapshot(v.StoredVolume, all[i].Name) {
+		isPlainDirectory := v.Image == nil && !v.Policy.Snapshots // turning snapshots off has deleted them all
+		if needsSnapshot && (isSettled(v) || isPlainDirectory) && !k.hasSnapshot(v.StoredVolume, all[i].Name) {
 			lost = append(lost, lostSnapshot{v, all[i].Name})
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 
@@ -124,7 +123,7 @@ func (k *Keeper) restoreData(ctx context.Context, name string, only []string, ma
 	point := st.App.RestorePoint
 	if point == nil {
 		if err := k.checkOwnPart(name, only); err != nil {
-			return a, withPlainRollback(err, st.App)
+			return a, withVersions(err, st.App)
 		}
 		return k.restoreOwnData(ctx, name, may)
 	}
@@ -135,7 +134,7 @@ func (k *Keeper) restoreData(ctx context.Context, name string, only []string, ma
 	project := app.ProjectOf(name)
 	part, err := k.ChoosePart([]string{name}, k.releases.SnapshotsToRestore(project, point.Snapshot), only, partRemedy(name))
 	if err != nil {
-		return a, withPlainRollback(err, st.App)
+		return a, withVersions(err, st.App)
 	}
 	r := restoration{id: app.NewOperationID(), project: project, snapshots: part.Snapshots, apps: []string{name}}
 	r.step = operations.FromContext(ctx).SetStep
@@ -151,13 +150,14 @@ func (k *Keeper) restoreData(ctx context.Context, name string, only []string, ma
 	return a, err
 }
 
-// withPlainRollback adds the rollback without data to the refusal of a restore, unless a is back at that revision already.
-func withPlainRollback(refusal error, a app.App) error {
-	if a.Revision == a.DataRevision() {
-		return refusal
+// withVersions adds to the refusal of a restore where the earlier versions of a are listed. After a release those are the project's,
+// because a rollback of a alone would leave the release's migrations in place.
+func withVersions(refusal error, a app.App) error {
+	if a.RestorePoint == nil {
+		return app.AddRemedy(refusal, app.NewRemedy("lists what it can go back to without its data", "app", "revisions", a.Name))
 	}
-	revision := strconv.FormatUint(a.DataRevision(), 10)
-	return app.AddRemedy(refusal, app.NewRemedy("only takes the app back, without its data", "rollback", a.Name, revision))
+	const effect = "lists what the project can go back to without its data"
+	return app.AddRemedy(refusal, app.NewRemedy(effect, "releases", "--project", app.ProjectOf(a.Name)))
 }
 
 func partRemedy(name string) func(part string) app.Remedy {

@@ -322,6 +322,21 @@ func TestRollbackRewindsADatabaseThatHasLostItsSnapshot(t *testing.T) {
 		})
 	}
 
+	runVirtual(t, "with snapshots turned off", func(t *testing.T) {
+		s := newRewindingShop(t)
+		s.snapshotStats()
+		must(0, s.up(map[string]string{"WEB": "new"}))(t)
+		off := app.VolumeSettingsChange{Volumes: []string{findVolume(t, s.Cluster, statsVolume).ID}}
+		off.Set.Snapshots = new(false)
+		off.DeleteSnapshots = true
+		must(0, s.ChangeVolumeSettings(t.Context(), off))(t)
+		s.Wait("the volume is a directory", func() bool { return findVolume(t, s.Cluster, statsVolume).Image == nil })
+		time.Sleep(2 * time.Minute)
+
+		expectDeploy(t, s.Client, s.rollBackProject(), app.ReleaseSucceeded, "stats.shop has its data as of")
+		s.expect(rewound)
+	})
+
 	runVirtual(t, "before a later snapshot", func(t *testing.T) {
 		s := newRewindingShop(t)
 		s.snapshotStats()
@@ -380,10 +395,11 @@ func TestRefusedRestoreNamesExactCommands(t *testing.T) {
 		}
 		const (
 			list        = "volume snapshots " + statsVolume
+			releases    = "releases --project shop"
 			appPart     = "rollback web.shop --restore-data --only db.shop/data/0"
 			projectPart = "rollback --project shop 2 --restore-data --only db.shop/data/0"
 		)
-		expectAdvice(restoreApp(), appPart, list, "rollback web.shop 2")
+		expectAdvice(restoreApp(), appPart, list, releases)
 		expectAdvice(restoreProject(), projectPart, list, "rollback --project shop 2")
 		s.expect("1 bad, bad in 1, bad in 1")
 
@@ -391,7 +407,7 @@ func TestRefusedRestoreNamesExactCommands(t *testing.T) {
 			d := must(s.RollBackProject(ctx, app.ProjectRollback{Project: "shop", Release: 2}))(t)
 			expectDeploy(t, s.Client, d, app.ReleaseSucceeded, "")
 			s.expect("1 good, good in 1, good in 1")
-			expectAdvice(restoreApp(), appPart, list)
+			expectAdvice(restoreApp(), appPart, list, releases)
 			expectAdvice(restoreProject(), projectPart, list, "rollback --project shop 2")
 		}
 	})
