@@ -310,12 +310,16 @@ func (p *stagingPlan) configurePHP(source *archive) error {
 		}
 	}
 
-	for _, moved := range [][2]string{{"httpd", ".httpd.conf.d"}, {"nginx", ".nginx.conf.d"}, {"php", ".php.ini.d and .php.fpm.d"}} {
-		if source.hasDirectory(".bp-config/" + moved[0]) {
-			p.warnings.add("The files in .bp-config/%s are ignored, including any access rules. Move their settings to %s.", moved[0], moved[1])
+	for _, server := range []string{"httpd", "nginx"} {
+		if source.hasDirectory(".bp-config/" + server) {
+			return unprocessable("The files in .bp-config/%s would be ignored, including any access rules. "+
+				"Move their settings to .%[1]s.conf.d, and remove that directory.", server)
 		}
 	}
 
+	if source.hasDirectory(".bp-config/php") {
+		p.warnings.add("The files in .bp-config/php are ignored. Move their settings to .php.ini.d and .php.fpm.d.")
+	}
 	if source.hasDirectory(".extensions") {
 		p.warnings.add("The buildpack extensions in .extensions are ignored, because Paketo's PHP buildpack has no counterpart for them.")
 	}

@@ -155,12 +155,14 @@ func TestPlanStaging(t *testing.T) {
 			want: "BP_GO_TARGETS=./cmd/x:./y:./. BP_KEEP_FILES=*"},
 
 		{files: textByName{"htdocs/index.php": ""}, want: "BP_PHP_ENABLE_HTTPS_REDIRECT=false BP_PHP_SERVER=httpd BP_PHP_WEB_DIR=htdocs"},
-		{names: "php_buildpack", files: textByName{".bp-config/httpd/a.conf": "", ".extensions/a/b": "", phpOptions: `{"WEB_SERVER": "nginx",
+		{names: "php_buildpack", files: textByName{".bp-config/php/a.ini": "", ".extensions/a/b": "", phpOptions: `{"WEB_SERVER": "nginx",
 			"PHP_VERSION": "{PHP_83_LATEST}", "WEBDIR": "web", "PHP_EXTENSIONS": ["gd"], "ZEND_EXTENSIONS": ["a b"], "X": 1, "LIBDIR": "{HOME}"}`},
 			want: "php BP_PHP_ENABLE_HTTPS_REDIRECT=false BP_PHP_SERVER=nginx BP_PHP_VERSION=8.3.* BP_PHP_WEB_DIR=web " +
 				".php.ini.d/bp-config.ini: extension=gd.so|",
-			warnings: []string{"LIBDIR", "X is", "ZEND_EXTENSIONS", ".httpd.conf.d", ".extensions"}},
+			warnings: []string{"LIBDIR", "X is", "ZEND_EXTENSIONS", ".php.ini.d", ".extensions"}},
 		{files: textByName{phpOptions: "[]"}, want: "!JSON object"},
+		{files: textByName{"index.php": "", ".bp-config/httpd/extra/a.conf": ""}, want: "!.httpd.conf.d"},
+		{files: textByName{"index.php": "", ".bp-config/nginx/a.conf": ""}, want: "!.nginx.conf.d"},
 
 		{files: textByName{"Staticfile": "root: dist\npushstate: enabled\nhost_dot_files: true\nforce_https: true\nssi: false"},
 			want: nginx + "BP_WEB_SERVER_ENABLE_PUSH_STATE=true BP_WEB_SERVER_LOCATION_PATH=^~ / BP_WEB_SERVER_ROOT=dist"},
