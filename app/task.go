@@ -57,6 +57,10 @@ type TaskOptions struct {
 	// disk limit of 0 stands for the app's limit.
 	As string `json:"as,omitempty"`
 
+	// LeaveData has the paths or names of the volumes that belong to the instances of As, and that the task may run without.
+	// A new task or schedule is refused unless it lists all such volumes.
+	LeaveData []string `json:"leave_data,omitempty"`
+
 	Timeout     Duration `json:"timeout,omitzero"`                    // per attempt; 0: no limit
 	Retries     int      `json:"retries,omitempty"`                   // additional attempts after a failure
 	ResultFile  string   `json:"result_file,omitempty"`               // absolute path in the container, read when the process has exited

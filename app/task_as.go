@@ -3,9 +3,12 @@ package app
 import (
 	"cmp"
 	"maps"
+	"path"
 	"reflect"
 	"slices"
 	"strings"
+
+	"lattice/app/human"
 )
 
 // RunAs returns the workload of t, which runs as the app a; see TaskOptions.As. SecretVersions only has the app's secrets.
@@ -77,6 +80,25 @@ func (s Spec) withoutServing() Spec {
 
 // BelongsToInstance reports whether each instance has a separate directory for v, which no task can mount.
 func (v Volume) BelongsToInstance() bool { return v.IsNamed() && !v.Shared }
+
+// CheckLeftData returns an ErrInvalid if t, which runs as a, would find an empty directory where the instances of a have their data,
+// and t.LeaveData doesn't allow that.
+func (t Task) CheckLeftData(a App) error {
+	var paths, flags []string
+	for _, v := range a.NamedVolumes() {
+		isLeft := slices.ContainsFunc(t.LeaveData, func(given string) bool { return path.Clean(given) == v.Path || given == v.Source })
+		if v.BelongsToInstance() && !isLeft {
+			paths = append(paths, v.Path)
+			flags = append(flags, "--leave-data", v.Path)
+		}
+	}
+
+	if len(paths) == 0 {
+		return nil
+	}
+	return Invalid("the task would run without the data in %s, which belongs to an instance of %s: 'ltc exec %[2]s -- COMMAND' "+
+		"runs a command with that data; if the task doesn't need it, add %s", strings.Join(paths, " and "), a.Name, human.Command(flags))
+}
 
 // CheckRunAs returns an ErrForbidden unless who may start run, a result of Task.RunAs. The task gets no access to a
 // cell, or to another project's data, that who couldn't give to any other task.

@@ -2,8 +2,10 @@ package app_test
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 
 	"lattice/app"
@@ -93,6 +95,24 @@ func TestWinsOverImage(t *testing.T) {
 		a := app.App{Spec: app.Spec{Image: c.image}}
 		if got := a.WinsOverImage(c.typed); got != c.want {
 			t.Errorf("%s with the image %s: got %v", c.typed, c.image, got)
+		}
+	}
+}
+
+func TestATaskOnlyLacksDataThatTheUserHasLeft(t *testing.T) {
+	web := app.App{Name: "web.shop", Spec: app.Spec{
+		ImageVolumes: []string{"/image", "/tmp"},
+		Volumes:      []app.Volume{{Source: "own", Path: "/own"}, {Source: "all", Path: "/all", Shared: true}, {Source: "/srv", Path: "/srv"}},
+	}}
+	for leave, want := range map[string]string{
+		"":             "add --leave-data /own --leave-data /image",
+		"own /all":     "add --leave-data /image",
+		"/own/ /image": "<nil>",
+	} {
+		task := migration()
+		task.LeaveData = strings.Fields(leave)
+		if got := fmt.Sprint(task.CheckLeftData(web)); !strings.HasSuffix(got, want) {
+			t.Errorf("leaving %q: got %s, want %s", leave, got, want)
 		}
 	}
 }

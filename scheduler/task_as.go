@@ -51,7 +51,12 @@ func (s *Scheduler) runAsApp(t app.Task) (app.Task, error) {
 func (s *Scheduler) resolveTask(t app.Task) (app.Task, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.runAsApp(t)
+
+	t, err := s.runAsApp(t)
+	if err != nil || t.As == "" {
+		return t, err
+	}
+	return t, t.CheckLeftData(s.apps[t.As])
 }
 
 // taskSecrets returns the versions of the secrets for a result of runAsApp: the app's versions, which are older after a

@@ -21,6 +21,7 @@ type taskFlags struct {
 	login    cmdutil.LoginFlags
 	name     string
 	as       string
+	leave    []string
 	timeout  time.Duration
 	retries  int
 	result   string
@@ -43,6 +44,7 @@ func (f *taskFlags) register(cmd *cobra.Command) {
 
 	fl.Lookup("stop-grace").Usage = "kill the task `DURATION` after the stop signal"
 	fl.StringVar(&f.as, "as", "", "instead of an image, use the current image, variables, secrets and services of `APP`")
+	fl.StringArrayVar(&f.leave, "leave-data", nil, "with --as, run without the instances' own volume at `PATH`; may be repeated")
 	fl.DurationVar(&f.timeout, "timeout", 0, "fail the task after `DURATION` (default: never)")
 	fl.IntVar(&f.retries, "retries", 0, "retry up to `N` times if it fails")
 	fl.StringVar(&f.result, "result-file", "", "save the content of `FILE` in the container, up to 20 KiB, as the result")
@@ -108,13 +110,13 @@ func (f *taskFlags) prepare(cmd *cobra.Command, st *cmdutil.Streams, args []stri
 		return nil, nil, app.Task{}, err
 	}
 
-	f.warnOfMissingVolumes(cmd.Context(), st, b)
 	ctx, err := f.login.WithLogin(cmd.Context(), st)
 	return ctx, b, app.Task{
 		Name: f.name,
 		App:  a,
 		TaskOptions: app.TaskOptions{
 			As:          f.as,
+			LeaveData:   f.leave,
 			Timeout:     app.Duration(f.timeout),
 			Retries:     f.retries,
 			ResultFile:  f.result,
@@ -134,19 +136,4 @@ func (f *taskFlags) inAppsProject(st *cmdutil.Streams, name string) string {
 		return app.JoinName(short, st.ProjectHere())
 	}
 	return app.JoinName(short, app.ProjectOf(f.as))
-}
-
-// warnOfMissingVolumes names the volumes of the app of --as that the task doesn't get.
-func (f *taskFlags) warnOfMissingVolumes(ctx context.Context, st *cmdutil.Streams, b *client.Client) {
-	if f.as == "" {
-		return
-	}
-
-	s, _ := b.App(ctx, f.as) // creating the task reports the error
-	for _, v := range s.App.NamedVolumes() {
-		if v.BelongsToInstance() {
-			st.Warn("the task doesn't get the data in %s, which belongs to an instance: '%s exec %s -- COMMAND' can use it",
-				v.Path, st.Program, f.as)
-		}
-	}
 }

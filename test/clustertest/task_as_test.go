@@ -108,3 +108,27 @@ func testTaskAsAnAppGainsNoRights(t *testing.T) {
 		t.Error("an unnamed task runs in another project")
 	}
 }
+
+func TestTaskAsAnAppWithItsOwnVolume(t *testing.T) {
+	clustertest.Virtual(t, testTaskAsAnAppWithItsOwnVolume)
+}
+
+func testTaskAsAnAppWithItsOwnVolume(t *testing.T) {
+	ctx := t.Context()
+	c := clustertest.NewWithCell(t)
+	c.Create("web", 1, app.Spec{Volumes: []app.Volume{{Source: "data", Path: "/data"}}})
+
+	task := taskAs("web", "exit", "0")
+	if _, err := c.CreateTask(ctx, task); !errors.Is(err, app.ErrInvalid) {
+		t.Errorf("a task: got %v, want a refusal", err)
+	}
+	if _, err := c.CreateSchedule(ctx, app.Schedule{Name: "dump", Cron: "@daily", Task: task}); !errors.Is(err, app.ErrInvalid) {
+		t.Errorf("a schedule: got %v, want a refusal", err)
+	}
+
+	task.LeaveData = []string{"/data"}
+	must(c.CreateSchedule(ctx, app.Schedule{Name: "dump", Cron: "@daily", Task: task}))(t)
+	if got := waitForTask(t, c, must(c.CreateTask(ctx, task))(t).Name); got.Failed {
+		t.Errorf("got %+v", got)
+	}
+}

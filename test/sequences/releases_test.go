@@ -125,7 +125,15 @@ func (r *run) checkFailedRelease(before app.App, err error) error {
 
 // runAsService runs a task with the service's image and variables.
 func (r *run) runAsService(string) error {
-	if err := r.sh("ltc run --as %s --rm -- /writer variable", r.source.app()); err != nil {
+	flags := ""
+	service := r.status().App
+	for _, v := range service.NamedVolumes() {
+		if v.BelongsToInstance() {
+			flags += " --leave-data " + v.Path
+		}
+	}
+
+	if err := r.sh("ltc run --as %s%s --rm -- /writer variable", r.source.app(), flags); err != nil {
 		return err
 	}
 	if want := "VARIABLE=" + r.status().App.Env["VARIABLE"]; !strings.Contains(r.printed(), want) {
