@@ -89,7 +89,7 @@ func (a App) HasManualProtections() bool { return len(a.manualProtections()) > 0
 
 // KeepProtections returns a with the passwords and allow lists of now that no file has set. now is the app that a is
 // about to replace, and has another name during a rename. The notes tell the user which protections are kept, and how
-// to remove each.
+// to remove each. A protection that the file adds or changes also reaches the hosts that were added by hand.
 func (a App) KeepProtections(now App) (kept App, notes []string) {
 	password := now.accessPassword()
 	if a.Access.BasicAuth == nil && len(password.values()) > 0 && !now.isFromFile(password) {
@@ -100,7 +100,7 @@ func (a App) KeepProtections(now App) (kept App, notes []string) {
 
 	manual := now.manualProtections()
 	if len(manual) == 0 {
-		return a, notes
+		return a.withFileProtectionsSpread(now), notes
 	}
 
 	a.Routes = slices.Clone(a.Routes)
@@ -108,9 +108,7 @@ func (a App) KeepProtections(now App) (kept App, notes []string) {
 		a.Routes = a.routesInPlaceOfDefaults(now)
 	}
 
-	// The longest path comes first, as in the router.
-	slices.SortStableFunc(manual, func(p, q protection) int { return len(q.route.Path) - len(p.route.Path) })
-	for _, p := range manual {
+	for _, p := range longestPathFirst(manual) {
 		hosts := a.hostsToProtect(p, now)
 		if len(hosts) == 0 {
 			notes = append(notes, fmt.Sprintf("%s no longer has the route %s: if you bring it back, set its %s again",
@@ -120,6 +118,8 @@ func (a App) KeepProtections(now App) (kept App, notes []string) {
 			a.protect(host, p, now)
 		}
 	}
+
+	a = a.withFileProtectionsSpread(now)
 	return a, append(notes, a.protectionNotes()...)
 }
 
@@ -204,7 +204,7 @@ func (a App) formerRoutes(host string, now App) []Route {
 // protect applies p, a protection of now, to the same path at a host of a, and to the new routes below that path.
 // a.Routes is modified.
 func (a *App) protect(host string, p protection, now App) {
-	pathOf := func(r Route) string { return strings.TrimRight(r.Path, "/") }
+	pathOf := Route.barePath
 	path := pathOf(p.route)
 	former := a.formerRoutes(host, now)
 
@@ -302,24 +302,6 @@ func (a App) bypasses(r PortRoute, p protection) bool {
 	first, port := a.portOf(Route{Port: r.Port}), a.portOf(p.route)
 	mayBeSame := port == 0 || first == 0 || (first <= port && port < first+r.Size())
 	return mayBeSame && r.Protocol == TCP && !r.Address.IsLoopback()
-}
-
-// OpenRouteWarnings names the routes of a that before lacks, and that serve a protected site without any protection. It leaves
-// the protections that come from a file to BypassWarnings.
-func (a App) OpenRouteWarnings(before App) (warnings []string) {
-	all := protectionsOf(before.Routes...)
-	for _, r := range a.Routes {
-		isNew := !slices.ContainsFunc(before.Routes, func(o Route) bool { return o.Host == r.Host })
-		i := slices.IndexFunc(all, func(p protection) bool {
-			return p.route.Path == "" && before.portOf(p.route) == a.portOf(r) && !p.isImplied() && !before.isFromFile(p)
-		})
-
-		if isNew && a.isOpenRoute(r) && i >= 0 {
-			warnings = append(warnings, fmt.Sprintf("%s: the new route %s lacks the %s of %s: set it with --route-option",
-				a.Name, r.Host+r.Path, all[i].noun(), all[i].route.Host))
-		}
-	}
-	return warnings
 }
 
 // isOpenRoute reports whether the route has no protection of its own, and the app has no password either.

@@ -18,7 +18,7 @@ type destination struct {
 }
 
 // withRoute returns the routing of an app with a route added, or removed if d is nil. Options that only Lattice knows
-// are unchanged.
+// are unchanged, and a new route inherits passwords and allow lists.
 func (s *Server) withRoute(a app.App, r routeRecord, d *destination) app.Routing {
 	routing := a.Routing
 	switch {
@@ -54,6 +54,11 @@ func (s *Server) withRoute(a app.App, r routeRecord, d *destination) app.Routing
 
 		routing.Routes = all
 		routing.NoRoutes = len(all) == 0
+		if d != nil {
+			mapped := a
+			mapped.Routing = routing
+			routing = mapped.InheritProtections(a).Routing
+		}
 	}
 
 	return routing

@@ -3,6 +3,7 @@ package appform
 import (
 	"cmp"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -28,24 +29,29 @@ func (s RouteSet) host(r app.Route) string {
 }
 
 // Change adds and removes single routes. Default routes are written out first. Removing the last route leaves the
-// app without routes, rather than with the defaults.
+// app without routes, rather than with the defaults. New routes inherit passwords and allow lists.
 func (s RouteSet) Change(a *app.App, add, remove []string) error {
 	if len(a.Routes) == 0 && !a.NoRoutes {
 		a.Routes = s.Status.DefaultRoutes()
 	}
 
+	var removed []app.Route
 	for _, text := range remove {
 		r, err := app.ParseRoute(text)
 		if err != nil {
 			return err
 		}
 
-		n := len(a.Routes)
-		a.Routes = slices.DeleteFunc(a.Routes, func(have app.Route) bool { return s.Same(have, r) && (r.Port == 0 || r.Port == have.Port) })
-		if len(a.Routes) == n {
+		i := slices.IndexFunc(a.Routes, func(have app.Route) bool { return s.Same(have, r) && (r.Port == 0 || r.Port == have.Port) })
+		if i < 0 {
 			return fmt.Errorf("can't remove %s: %s has no such route; it has %s",
-				text, a.Name, app.App{Routing: app.Routing{Routes: a.Routes, NoRoutes: n == 0}}.RoutesText())
+				text, a.Name, app.App{Routing: app.Routing{Routes: a.Routes, NoRoutes: len(a.Routes) == 0}}.RoutesText())
 		}
+		removed = append(removed, a.Routes[i])
+		a.Routes = slices.Delete(a.Routes, i, i+1)
+	}
+	for _, parent := range removed {
+		a.Routes = slices.DeleteFunc(slices.Clone(a.Routes), func(r app.Route) bool { return a.IsInheritedBelow(r, parent) })
 	}
 
 	for _, text := range add {
@@ -60,23 +66,47 @@ func (s RouteSet) Change(a *app.App, add, remove []string) error {
 		a.Routes = append(a.Routes, r)
 	}
 
+	// A path that the user has removed stays removed, although it was protected.
+	wanted := a.Routes
+	a.Routes = slices.DeleteFunc(a.InheritProtections(s.Status.App).Routes, func(r app.Route) bool {
+		return s.has(s.Status.App.Routes, r) && !s.has(wanted, r)
+	})
 	a.NoRoutes = len(a.Routes) == 0
 	return nil
 }
 
+func (s RouteSet) has(all []app.Route, r app.Route) bool {
+	return slices.ContainsFunc(all, func(o app.Route) bool { return s.Same(o, r) })
+}
+
+// KeepProtections gives a, whose routes have all been replaced, the passwords and allow lists that its pages had. Default routes are
+// only written out if they need any.
+func (s RouteSet) KeepProtections(a *app.App) {
+	next := *a
+	if a.HasDefaultRoutes() {
+		next.Routes = (&app.Status{App: next, Instances: s.Status.Instances}).DefaultRoutes()
+	}
+	if routes := next.InheritProtections(s.Status.App).Routes; !reflect.DeepEqual(routes, next.Routes) {
+		a.Routes = routes
+	}
+}
+
 // SetRedirect sets whether a route of a redirects to its primary URL. It fails if there is no other host to redirect to.
 func (s RouteSet) SetRedirect(a *app.App, route app.Route, on bool) error {
-	for i, r := range a.Routes {
-		if !s.Same(r, route) {
-			continue
-		}
+	at := slices.IndexFunc(a.Routes, func(r app.Route) bool { return s.Same(r, route) })
+	if at < 0 {
+		return nil
+	}
 
-		options := *cmp.Or(r.Options, &app.RouteOptions{})
-		options.Redirect = on
-		a.Routes[i].Options = &options
-		if on && a.RedirectHost(a.Routes[i], s.Domain) == "" {
-			return fmt.Errorf("%s has no other host for %s to redirect to: add that first", a.Name, r.Host)
+	for i, r := range a.Routes {
+		if i == at || a.IsInheritedBelow(r, a.Routes[at]) {
+			options := *cmp.Or(r.Options, &app.RouteOptions{})
+			options.Redirect = on
+			a.Routes[i].Options = &options
 		}
+	}
+	if on && a.RedirectHost(a.Routes[at], s.Domain) == "" {
+		return fmt.Errorf("%s has no other host for %s to redirect to: add that first", a.Name, a.Routes[at].Host)
 	}
 	return nil
 }
@@ -88,7 +118,7 @@ func (s RouteSet) redirectInput(name string, on bool) input {
 		if err != nil {
 			return err
 		}
-		if !slices.ContainsFunc(a.Routes, func(r app.Route) bool { return s.Same(r, route) }) {
+		if !s.has(a.Routes, route) {
 			return fmt.Errorf("%s has no route %s: add that first", a.Name, text)
 		}
 		return s.SetRedirect(a, route, on)

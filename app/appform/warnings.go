@@ -17,7 +17,7 @@ func Warnings(before, after app.App) (all []string) {
 			all = append(all, warning)
 		}
 	}
-	return append(all, after.OpenRouteWarnings(before)...)
+	return all
 }
 
 // SleepWarnings says why a.SleepAfter doesn't have the expected effect in the project p. program is the name of ltc.

@@ -124,21 +124,6 @@ func TestBypassWarnings(t *testing.T) {
 	}
 }
 
-func TestOpenRouteWarnings(t *testing.T) {
-	const site = "ports: [80, 81], routes: [{host: public}, {host: a, " + annsPassword + "}"
-	before := webSpec(t, site+"]").App
-	for added, want := range map[string]string{
-		"":                                  "[]",
-		", {host: b}":                       "the new route b lacks the password of a",
-		", {host: b, port: 81}":             "[]",
-		", {host: b, " + annsPassword + "}": "[]",
-	} {
-		if got := fmt.Sprint(webSpec(t, site+added+"]").App.OpenRouteWarnings(before)); !strings.Contains(got, want) {
-			t.Errorf("%s: got %s, want %s", added, got, want)
-		}
-	}
-}
-
 func TestFirstDirectoryOfAChangedApp(t *testing.T) {
 	for byHand, want := range map[string]bool{"command: [sh]": true, "env: {A: a}": true, "memory_mb: 200, routes: [{host: a}]": false} {
 		have := webSpec(t, byHand).App

@@ -48,7 +48,7 @@ func newDomainAdd(st *cmdutil.Streams) *cobra.Command {
 		Short: "Route a host name to an app",
 		Long: `Route a host name to an app, which keeps its other addresses. HOST may have a path and a port, as in
 shop.example.com/api:8080. The command says which DNS record you need, and shows the state of the
-certificate. The route stays through later deploys.
+certificate. The route gets the app's passwords and allow lists, and stays through later deploys.
 
 An app's first own domain becomes its primary URL. With --redirect, HOST sends its visitors there.`,
 		Example: st.Program + " domain add web example.com\n" + st.Program + " domain add web www.example.com --redirect",
@@ -147,8 +147,11 @@ func changeDomain(ctx context.Context, st *cmdutil.Streams, c *client.Client, ar
 		return route, fmt.Errorf("change the routes of %s: %w", args[0], err)
 	}
 
-	for _, warning := range after.OpenRouteWarnings(before.App) {
-		st.Warn("%s", warning)
+	for _, r := range after.Routes {
+		isNew := !slices.ContainsFunc(before.App.Routes, func(o app.Route) bool { return set.Same(o, r) })
+		if isNew && r.IsProtected() && len(before.App.Routes) > 0 {
+			st.Info("%s%s has the same password or allow list as the app's other routes.", r.Host, r.Path)
+		}
 	}
 	if now, err := c.App(ctx, args[0]); err == nil && webURL(now) != webURL(before) && webURL(now) != "" {
 		st.Info("The primary URL of %s is now %s. Variables such as %s get it with the next deploy.",

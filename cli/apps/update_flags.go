@@ -37,6 +37,7 @@ type updateFlags struct {
 	removeFiles   []string
 	removeVolumes []string
 	removeSecrets []string
+	leaveData     []string
 
 	strategy    string
 	maxInFlight int
@@ -55,6 +56,7 @@ func (f *updateFlags) register(cmd *cobra.Command) {
 	fl.BoolVar(&f.noTCPRoutes, "no-tcp-routes", false, "remove all TCP routes")
 	fl.BoolVar(&f.noUDPRoutes, "no-udp-routes", false, "remove all UDP routes")
 	fl.StringArrayVar(&f.removeVolumes, "remove-volume", nil, "unmount the volume with this `NAME` or path; its data is kept; may be repeated")
+	fl.StringArrayVar(&f.leaveData, "leave-data", nil, "let another mount take the place of the volume `NAME`, whose data is kept")
 	fl.StringArrayVar(&f.removeSecrets, "remove-secret", nil, "remove the secret `NAME` from the containers; may be repeated")
 	fl.BoolVar(&f.noVolumes, "no-volumes", false, "unmount all volumes that aren't given with --volume; their data is kept")
 	fl.BoolVar(&f.noSecrets, "no-secrets", false, "remove all secrets that aren't given with --secret")
@@ -163,6 +165,9 @@ func (f *updateFlags) apply(given func(flag string) bool, s app.Status, domain s
 	}
 
 	set := appform.RouteSet{Status: s, Domain: domain}
+	if f.defaultRoutes || given("http-route") {
+		set.KeepProtections(&a)
+	}
 	if len(f.addRoutes)+len(f.removeRoutes) > 0 {
 		if err := set.Change(&a, f.addRoutes, f.removeRoutes); err != nil {
 			return app.App{}, err
