@@ -82,6 +82,9 @@ type Project struct {
 	// list as services change.
 	Directories []DirectoryUse `json:"directories,omitempty"`
 
+	// RemovedApps records the apps from files that have been removed, newest last. The brain updates the list.
+	RemovedApps []RemovedApp `json:"removed_apps,omitempty"`
+
 	Fork  *Fork        `json:"fork,omitempty"` // nil unless the project is a fork
 	Forks ForkSettings `json:"forks,omitzero"` // for the forks of this project
 

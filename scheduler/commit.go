@@ -38,7 +38,7 @@ func (s *Scheduler) write(c app.StoreChange) error {
 	s.volumes.Prepare(c.PutVolumes)
 	s.mu.Unlock()
 
-	c = s.withDirectoriesRecorded(c)
+	c = s.withAppsRecorded(c)
 	s.applyFeatures(c)
 	s.addAddresses(c.PutApps)
 	if err := s.cfg.Store.Commit(c); err != nil {

@@ -23,7 +23,7 @@ func (s *Scheduler) Projects() []app.Project {
 	}
 
 	for name, p := range s.projects {
-		if !p.Fork.IsRemoved() {
+		if !p.Fork.IsRemoved() && (p.HasSettings() || p.RemembersApps(s.volumes.HasKey)) {
 			all[name] = p
 		}
 	}
@@ -42,7 +42,7 @@ func (s *Scheduler) Projects() []app.Project {
 func (s *Scheduler) ProjectsWithSettings() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Collect(maps.Keys(s.projects))
+	return slices.DeleteFunc(slices.Collect(maps.Keys(s.projects)), func(name string) bool { return !s.projects[name].HasSettings() })
 }
 
 // Project returns the settings of a project, which need not exist.

@@ -10,6 +10,8 @@ import (
 	"lattice/app"
 	"lattice/apply"
 	"lattice/apply/directories"
+	"lattice/apply/manifest"
+	"lattice/apply/source"
 )
 
 // checkData compares every deployment with the existing data. The result is a Failure if a service would get nothing,
@@ -25,6 +27,32 @@ func (d *Deployment) checkData(state apply.State) error {
 		}
 	}
 
+	if err := d.refuseUnlessLeft(losses); err != nil {
+		return err
+	}
+	d.Unused = d.unusedData(state)
+	return nil
+}
+
+// CheckEdit applies the rule of deploys to a change by hand: the result is a Failure if after would get something new in place of the
+// data of before, and leave doesn't name that data. volumes are those of the cluster.
+func CheckEdit(before app.Status, after app.App, volumes []app.VolumeStatus, leave []string) error {
+	d := &Deployment{Files: &source.Files{Specs: []manifest.Spec{{App: after}}}}
+	d.Files.Source.LeaveData = slices.Clone(leave)
+
+	// Uploading the files of a host path is the way to turn it into a volume.
+	for _, v := range before.App.Volumes {
+		if i := apply.VolumeAt(after, v.Path); v.IsHostPath() && i >= 0 && after.Volumes[i].Files != "" {
+			d.Files.Source.LeaveData = append(d.Files.Source.LeaveData, v.Source)
+		}
+	}
+
+	s := Step{App: after.Name, Action: Update, Have: before, Want: after}
+	return d.refuseUnlessLeft(d.replacedData(s, apply.State{Volumes: volumes}))
+}
+
+// refuseUnlessLeft returns a Failure for the losses that the user hasn't accepted, if any.
+func (d *Deployment) refuseUnlessLeft(losses []directories.DataLoss) error {
 	var refused []directories.DataLoss
 	for _, l := range losses {
 		if !d.Files.Leaves(l.Name) && !slices.ContainsFunc(refused, func(o directories.DataLoss) bool { return o.Name == l.Name }) {
@@ -34,8 +62,6 @@ func (d *Deployment) checkData(state apply.State) error {
 	if len(refused) > 0 {
 		return d.refusal(refused)
 	}
-
-	d.Unused = d.unusedData(state)
 	return nil
 }
 
@@ -74,7 +100,7 @@ func (d *Deployment) refusal(losses []directories.DataLoss) error {
 // formerData is the data that a service previously mounted at a path.
 type formerData struct {
 	app.Data
-	owner     app.App // zero if the service has been removed
+	owner     app.App // zero or incomplete if the service has been removed
 	cell      string  // of a host path; empty: unknown
 	directory string  // the project's directory that was mounted or copied, if any and if known
 }
@@ -106,6 +132,11 @@ func (d *Deployment) dataBefore(s Step, state apply.State) (all []formerData) {
 	for _, r := range d.Files.DirectoryRecords(app.ProjectOf(s.App), state) {
 		if r.App == s.App {
 			all = append(all, formerData{Data: r.Mount().Data(s.App, 0), cell: r.Cell, directory: r.Name})
+		}
+	}
+	if removed := state.Project(app.ProjectOf(s.App)).RemovedApp(s.App); d.Files.Owns(removed.Name, removed.ApplySet) {
+		for _, v := range removed.Volumes {
+			all = append(all, formerData{Data: v.Data(s.App, 0), owner: removed})
 		}
 	}
 	for _, other := range state.Apps {

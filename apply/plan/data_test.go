@@ -77,6 +77,7 @@ func (h *history) deploy(services string) string {
 
 func (h *history) store(a app.App) {
 	h.Apps = append(h.Apps, app.Status{App: a})
+	h.Projects[0] = h.Projects[0].AfterCreationOf(a.Name)
 	h.Projects[0].Directories = app.RecordDirectories(h.Projects[0].Directories, &app.App{}, &a)
 	for _, v := range a.NamedVolumes() {
 		if key := v.Key(a.Name, 0); apply.FindVolume(h.Volumes, key).ID == "" {
@@ -96,7 +97,13 @@ func (h *history) has(service string, v app.Volume) {
 	h.store(a)
 }
 
-func (h *history) down() { h.Apps = nil }
+func (h *history) down() {
+	exists := func(key app.VolumeKey) bool { return apply.FindVolume(h.Volumes, key).ID != "" }
+	for _, s := range h.Apps {
+		h.Projects[0] = h.Projects[0].AfterRemovalOf(s.App, exists)
+	}
+	h.Apps = nil
+}
 
 // expect deploys services. want may have * for the digest in a name.
 func (h *history) expect(services, want string) {
@@ -147,6 +154,80 @@ func TestDeploysKeepDataOrAreRefused(t *testing.T) {
 				t.Errorf("with --leave-data: got %q, want %s to be unused", got, name)
 			}
 		})
+	}
+}
+
+func TestDownDoesNotHideThatAVolumeIsReplaced(t *testing.T) {
+	for _, c := range []struct{ first, second, want string }{
+		{"a data:/d", "a other:/d", "refused data.shop"},
+		{"a data:/d", "a ./data:/d", "refused data.shop"},
+		{"a data:/d", "a /d", "refused data.shop"},
+		{"a data:/d", "a data:/d other:/e", "data other"},
+		{"a data:/d", "a other:/e", "other unused volume data.shop"},
+		{"a data:/d:ro", "a other:/d", "other unused volume data.shop"},
+		{"a /d", "a data:/d", "data"},
+	} {
+		h := newHistory(t)
+		h.deploy(c.first)
+		h.down()
+		h.expect(c.second, c.want)
+	}
+
+	h := newHistory(t)
+	h.deploy("a data:/d")
+	h.down()
+	h.leave = []string{"data.shop"}
+	h.expect("a other:/d", "other unused volume data.shop")
+
+	h.leave = nil
+	h.down()
+	h.Volumes = h.Volumes[:1]
+	h.expect("a other:/d", "other unused volume data.shop")
+}
+
+func TestEditsKeepDataOrAreRefused(t *testing.T) {
+	withVolume := func(text string) app.Status {
+		a := app.App{Name: "db", Spec: app.Spec{ImageVolumes: []string{"/d"}}}
+		if text != "" {
+			v, err := app.ParseVolume(text)
+			if err != nil {
+				t.Fatal(err)
+			}
+			a.Volumes = []app.Volume{v}
+		}
+		return app.Status{App: a}
+	}
+
+	var volumes []app.VolumeStatus
+	for _, name := range []string{"path_d", "data", "restored"} {
+		volumes = append(volumes, app.VolumeStatus{StoredVolume: app.StoredVolume{ID: name, VolumeKey: app.VolumeKey{App: "db", Name: name}}})
+	}
+
+	for _, c := range []struct{ before, after, lost string }{
+		{"", "new:/d", "db/path_d/0"},
+		{"data:/d", "new:/d", "db/data/0"},
+		{"data:/d", "/srv/d:/d", "db/data/0"},
+		{"/srv/d:/d", "new:/d", "/srv/d"},
+		{"", "new:/e", ""},
+		{"", "none:/d", ""},
+		{"data:/d", "restored:/d", ""},
+		{"data:/d", "data:/d:shared", ""},
+		{"unused:/d", "new:/d", ""},
+	} {
+		before, after := withVolume(c.before), withVolume(c.after).App
+		failure, isRefused := errors.AsType[*apply.Failure](CheckEdit(before, after, volumes, nil))
+		if isRefused != (c.lost != "") || (isRefused && !strings.Contains(failure.Hint, "--leave-data "+c.lost)) {
+			t.Errorf("from %q to %q: got %+v, want a refusal for %q", c.before, c.after, failure, c.lost)
+		}
+		if err := CheckEdit(before, after, volumes, []string{c.lost}); err != nil {
+			t.Errorf("from %q to %q with --leave-data: %v", c.before, c.after, err)
+		}
+	}
+
+	uploaded := withVolume("new:/d").App
+	uploaded.Volumes[0].Files = "sha256:1"
+	if err := CheckEdit(withVolume("/srv/d:/d"), uploaded, volumes, nil); err != nil {
+		t.Errorf("a host path can't be turned into a volume: %v", err)
 	}
 }
 

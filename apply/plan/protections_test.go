@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"net/netip"
 	"strconv"
 	"strings"
@@ -89,6 +90,11 @@ func TestPlanOnlyRemovesProtectionsThatAFileHasSet(t *testing.T) {
 		"a new path":            {have: "a" + me, file: "a, a/x", want: "a" + me + ", a/x" + me, note: "of a, a/x,"},
 		"a path by hand":        {lastFile: "a", have: "a, a/x" + me, file: "b", want: "b, a/x" + me + ", b/x" + me, note: "b/x,"},
 		"beside the file's":     {have: "a" + me + ", b", file: "a, b" + you, want: "a" + me + ", b" + you, note: `"a:basic-auth="`},
+		"new in the file":       {lastFile: "a", have: "a, b", file: "a" + me, want: "a" + me + ", b" + me},
+		"a path in the file":    {lastFile: "a", have: "a, b", file: "a, a/x" + me, want: "a, a/x" + me + ", b, b/x" + me},
+		"open in the file, too": {lastFile: "a", have: "a, b", file: "a, c" + me, want: "a, c" + me + ", b"},
+		"opened by hand":        {lastFile: "a" + me, have: "a" + me + ", b", file: "a" + you, want: "a" + you + ", b"},
+		"inherited":             {lastFile: "a" + me, have: "a" + me + ", b" + me, file: "a" + you, want: "a" + you + ", b" + you, note: "of b,"},
 		"another port":          {have: both, change: otherPort, want: "web" + me + ", web-81" + me, note: "of web,"},
 		"renamed":               {have: both, change: func(a *app.App) { a.Name = "x" }, want: "x" + me + ", x-80" + me, note: "x keeps"},
 		"no routes":             {have: both, change: func(a *app.App) { a.NoRoutes = true }, note: "set its password again"},
@@ -153,5 +159,47 @@ func TestPlanForgetsProtectionsThatHaveLeftTheFile(t *testing.T) {
 
 	if step, _ := planOver(t, have, routedApp(t, "a")); step.Want.Declared.Routes[0].Options != nil {
 		t.Error("the record still has the allow list")
+	}
+}
+
+func TestPlanKeepsTheProtectionsOfARemovedApp(t *testing.T) {
+	const me = " basic-auth=me:x"
+	for name, tt := range map[string]struct {
+		have, lastFile, file, want string
+		newName                    string
+		others                     []app.Status
+	}{
+		"default routes":  {have: "web" + me + ", web-80" + me, want: "web" + me + ", web-80" + me},
+		"a route":         {lastFile: "a", have: "a" + me, file: "a", want: "a" + me},
+		"a path":          {lastFile: "a", have: "a, a/x" + me, file: "a", want: "a, a/x" + me},
+		"a domain":        {have: "web, b" + me + ", c", want: "web, b" + me},
+		"a taken domain":  {have: "web, b" + me, others: []app.Status{{App: app.App{Name: "x", Routing: routedApp(t, "b").Routing}}}},
+		"from the file":   {lastFile: "a" + me, have: "a" + me, file: "a", want: "a"},
+		"renamed":         {have: "web" + me, newName: "x", want: "x" + me},
+		"a later service": {have: "web" + me, newName: "x", others: []app.Status{{App: app.App{Name: "y", ApplySet: "site"}}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			have := routedApp(t, tt.have)
+			have.Declared = app.Declare(routedApp(t, tt.lastFile))
+			file := routedApp(t, tt.file)
+			file.Name = cmp.Or(tt.newName, file.Name)
+
+			project := app.Project{Name: app.DefaultProject}.AfterRemovalOf(have, nil)
+			d, err := New(&source.Files{Set: "site", Specs: []manifest.Spec{{App: file}}}, directories.Layout{},
+				apply.State{Apps: tt.others, Projects: []app.Project{project}}, Options{})
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			got := d.Steps[0].Want
+			want := got
+			want.Routes = routedApp(t, tt.want).Routes
+			if changes := appdiff.Diff(got, want); len(changes) > 0 {
+				t.Errorf("the routes lack these changes: %v", changes)
+			}
+			if again, _ := planOver(t, got, file); again.Action != Keep {
+				t.Errorf("the next deploy changes %v", again.Changes)
+			}
+		})
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"lattice/apply/await"
 	"lattice/apply/images"
 	"lattice/apply/inspect"
+	"lattice/apply/plan"
 	"lattice/apply/source"
 	"lattice/cli/cmdutil"
 )
@@ -189,6 +190,9 @@ func (u *updateCmd) run(cmd *cobra.Command, name string, command []string) error
 	if err := files.Pack(&after, "."); err != nil {
 		return err
 	}
+	if err := u.checkData(ctx, before, after); err != nil {
+		return err
+	}
 	if cmd.Flags().Changed("image") {
 		if after, err = images.FollowTag(ctx, u.st.Engine(u.brain), after); err != nil {
 			return fmt.Errorf("update %s: %w", name, err)
@@ -263,6 +267,20 @@ func (u *updateCmd) run(cmd *cobra.Command, name string, command []string) error
 	}
 
 	return u.awaitRollout(ctx, a)
+}
+
+// checkData refuses mounts that would hide the app's data, unless a flag has unmounted that data or leaves it.
+func (u *updateCmd) checkData(ctx context.Context, before app.Status, after app.App) error {
+	before.App = before.App.WithDefaults()
+	if err := u.removeMounts(&before.App); err != nil || slices.Equal(before.App.Volumes, after.Volumes) {
+		return err
+	}
+
+	volumes, err := u.brain.Volumes(ctx)
+	if err != nil {
+		return fmt.Errorf("update %s: list the volumes: %w", after.Name, err)
+	}
+	return plan.CheckEdit(before, after, volumes, u.leaveData)
 }
 
 // reserve is Client.ReserveEdit, except for a dry run.

@@ -135,7 +135,6 @@ func (r *run) removeProject(string) error {
 		return err
 	}
 
-	clear(r.protections)
 	delete(r.settings, "domain")
 	delete(r.settings, "memory")
 	return mustSucceed(r.deploy(r.way, r.source))
