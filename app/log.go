@@ -129,6 +129,9 @@ type LogQuery struct {
 	LogFilter
 	Apps     func(name string) bool // selects apps and tasks; must not block
 	Position uint64                 // lines up to this ID are history; later lines are new
+
+	// HidesQueries masks the values in query strings. The filter only sees the masked text, so that a search can't guess them.
+	HidesQueries bool
 }
 
 // Beginnings of a cell's lines about checks, which are translated for cf. Stored lines and cells of other versions have them too, so they

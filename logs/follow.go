@@ -16,7 +16,7 @@ import (
 // source app.SourceLog and no GUID. That line's Seq is the number of deleted lines, or 0 if the deletion happened
 // before the call.
 func (s *Store) Follow(ctx context.Context, q app.LogQuery, fn func([]app.LogLine) error) error {
-	m, err := newMatcher(q.LogFilter)
+	m, err := newMatcher(q)
 	if err != nil {
 		return err
 	}

@@ -20,6 +20,7 @@ import (
 // A matcher is a compiled app.LogFilter.
 type matcher struct {
 	app.LogFilter
+	hidesQueries bool
 	since, until int64
 	grep         *regexp.Regexp // nil: any text
 	required     []anyOf        // the literals that every matching text contains; much faster to check
@@ -38,8 +39,9 @@ type literal struct {
 	index  int      // in matcher.literals
 }
 
-func newMatcher(f app.LogFilter) (*matcher, error) {
-	m := &matcher{LogFilter: f, since: unixNano(f.Since), until: math.MaxInt64}
+func newMatcher(q app.LogQuery) (*matcher, error) {
+	f := q.LogFilter
+	m := &matcher{LogFilter: f, hidesQueries: q.HidesQueries, since: unixNano(f.Since), until: math.MaxInt64}
 	if !f.Until.IsZero() {
 		m.until = unixNano(f.Until)
 	}
@@ -202,8 +204,16 @@ func (m *matcher) each(b *builder, wanted func(*entry) bool, fn func(*entry)) er
 	}
 
 	return b.each(func(e *entry, start, end int) {
-		if wanted(e) && m.matchesMeta(&e.LogLine) && mayMatch(start, end) && m.matchesText(b.text[start:end], e.IsAccess()) {
-			e.Text = string(b.text[start:end])
+		if !wanted(e) || !m.matchesMeta(&e.LogLine) || !mayMatch(start, end) {
+			return
+		}
+
+		text := b.text[start:end]
+		if m.hidesQueries {
+			text = accesslog.HideQueries(text, e.IsAccess())
+		}
+		if m.matchesText(text, e.IsAccess()) {
+			e.Text = string(text)
 			fn(e)
 		}
 	})

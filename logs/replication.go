@@ -43,7 +43,7 @@ func (s *Store) Ends() map[string]uint64 {
 // Export calls fn with the data that a Store with the given Ends lacks. If follow is set, Export continues with new
 // lines, and only returns with the error of fn, ctx or the disk.
 func (s *Store) Export(ctx context.Context, ends map[string]uint64, follow bool, fn func(Delta) error) error {
-	everything, err := newMatcher(app.LogFilter{})
+	everything, err := newMatcher(app.LogQuery{})
 	if err != nil {
 		return err
 	}

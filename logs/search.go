@@ -17,7 +17,7 @@ import (
 // Another such line ends the search, whatever its filter, if new lines can't be written; see app.LogLine.IsBacklogNotice.
 // The error is app.ErrInvalid for a bad q.Grep, or comes from fn, ctx or the disk.
 func (s *Store) Search(ctx context.Context, q app.LogQuery, n int, fn func([]app.LogLine) error) error {
-	m, err := newMatcher(q.LogFilter)
+	m, err := newMatcher(q)
 	if err != nil || n == 0 {
 		return err
 	}

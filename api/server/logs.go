@@ -93,7 +93,7 @@ func (s *server) streamLogs(c *gin.Context, named []string, apps func(string) bo
 		return
 	}
 
-	q := app.LogQuery{LogFilter: opt.LogFilter, Apps: apps, Position: s.cfg.Logs.Last()}
+	q := app.LogQuery{LogFilter: opt.LogFilter, Apps: apps, Position: s.cfg.Logs.Last(), HidesQueries: !callerOf(c).ReadsSecrets()}
 	if opt.Position > 0 {
 		q.Position = min(q.Position, opt.Position)
 	}
