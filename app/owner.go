@@ -75,6 +75,7 @@ const (
 	WorkScheduleCallback WorkKind = "schedule-callback"
 	WorkProjectUpdates   WorkKind = "project-updates"
 	WorkInvitation       WorkKind = "invitation"
+	WorkToken            WorkKind = "token"         // a named token, such as CI's
 	WorkForkPassword     WorkKind = "fork-password" // its Owner is a user who has seen the password
 )
 
@@ -111,6 +112,7 @@ var WorkRules = map[WorkKind]WorkRule{
 	WorkAppUpdates:       {"automatic updates of %s", OutcomePauses, "take them over with 'ltc update %s --follow'"},
 	WorkProjectUpdates:   {"automatic updates of the project %s", OutcomePauses, "take them over with 'ltc update --project %s --follow'"},
 	WorkInvitation:       {"the invitation of %s", OutcomeEnds, "replace it with 'ltc user invite %s'"},
+	WorkToken:            {"the token %s", OutcomeEnds, ""},
 	WorkForkPassword:     {"the password of the fork %s", OutcomeChanges, "replace it with 'ltc fork update %s --new-password'"},
 }
 

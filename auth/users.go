@@ -64,6 +64,9 @@ type account struct {
 
 	Logins [][]byte `json:"logins,omitempty"` // the same for the tokens from AddLogin, the oldest first
 
+	// LoginsUsed has the last use of the Logins, by their hashes in hexadecimal.
+	LoginsUsed map[string]time.Time `json:"logins_used,omitempty"`
+
 	Invitation []byte    `json:"invitation,omitempty"` // SHA-256 of the unused invitation's secret
 	InvitedBy  app.Owner `json:"invited_by,omitzero"`
 }
@@ -240,19 +243,25 @@ func (u *Users) Login(name, password string) (User, error) {
 	return a.user(), nil
 }
 
-// ByToken returns the owner of a complete token or a bare secret, or app.ErrUnauthorized if the token is unknown.
+// ByToken returns the owner of a complete token or a bare secret, or app.ErrUnauthorized if the token is unknown or has
+// ended. The call counts as a use of a login.
 func (u *Users) ByToken(token string) (User, error) {
 	hash := digest(secretOf(token))
-	found := User{}
+	var found account
 	for _, a := range u.accounts.Each {
 		if subtle.ConstantTimeCompare(hash, a.Token) == 1 || a.hasLogin(hash) {
-			found = a.user()
+			found = a
 		}
 	}
 	if found.Name == "" {
 		return User{}, app.ErrUnknownToken
 	}
-	return found, nil
+	if found.hasLogin(hash) {
+		if err := u.useLogin(found, hash); err != nil {
+			return User{}, err
+		}
+	}
+	return found.user(), nil
 }
 
 // Find returns the user with the given name.

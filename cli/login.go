@@ -177,9 +177,20 @@ func (l *login) accept(ctx context.Context, code string, passwordStdin bool) (er
 		return err
 	}
 	if !passwordStdin {
-		l.offerPassword(ctx)
+		r.Password = l.offerPassword(ctx)
 	}
-	return nil
+	if r.Password == "" {
+		return nil
+	}
+
+	// The user's own token never ends, so a machine only keeps it if there is no password to log in with again.
+	given, err := c.LogInWithPassword(ctx, api.PasswordLogin{Name: user.Name, Password: r.Password})
+	if err != nil {
+		l.st.Warn("you are logged in, but with a token that never ends: %v", err)
+		return nil
+	}
+	l.target.Token = given.Token
+	return cmdutil.SaveTarget(l.name, l.target)
 }
 
 // checkSaving returns an error if the target file can't be written, before an invitation is used up.
@@ -245,12 +256,13 @@ func nameAndRights(who api.LoginSession) string {
 	return who.Name + " (" + cmdutil.RightsText(who.Role, who.Projects) + ")"
 }
 
-// offerPassword lets a new user choose a password. The login has succeeded whatever happens here.
-func (l *login) offerPassword(ctx context.Context) {
+// offerPassword lets a new user choose a password. The login has succeeded whatever happens here. The result is the
+// password if it was set.
+func (l *login) offerPassword(ctx context.Context) (password string) {
 	later := "'" + l.st.Program + " user passwd' sets a password, for the dashboard and other machines."
 	if !l.st.CanPrompt() {
 		l.st.Info("%s", later)
-		return
+		return ""
 	}
 
 	l.st.Info("Choose a password for the dashboard and other machines, or press Enter twice to skip this.")
@@ -269,7 +281,9 @@ func (l *login) offerPassword(ctx context.Context) {
 		l.st.Info("%s", later)
 	default:
 		l.st.Info("Your password is set.")
+		return password
 	}
+	return ""
 }
 
 func newLogout(st *cmdutil.Streams) *cobra.Command {

@@ -247,6 +247,26 @@ func (d Directory) AcceptInvitation(r api.Acceptance) (api.NewUser, error) {
 
 func (d Directory) NamedTokens() []app.NamedToken { return d.users.Tokens() }
 
+// EndingTokens returns the named tokens of a user that would stop working if their rights became after, which is zero for a removal.
+func (d Directory) EndingTokens(name string, after app.Principal) []app.Work {
+	var ending []app.Work
+	for _, t := range d.users.Tokens() {
+		_, works := d.Caller(t.FullName())
+		if t.User != name || !works || t.Principal(after, time.Now()).CanView() {
+			continue
+		}
+
+		ending = append(ending, app.Work{
+			Kind:    app.WorkToken,
+			Name:    t.FullName(),
+			Owner:   app.Owner{ID: t.UserID, Name: t.User},
+			Since:   t.CreatedAt,
+			Outcome: app.OutcomeEnds,
+		})
+	}
+	return ending
+}
+
 func (d Directory) AddNamedToken(user app.Principal, r api.NamedTokenRequest) (api.NewNamedToken, error) {
 	if r.Previews && len(r.Projects) == 0 {
 		return api.NewNamedToken{}, app.Invalid("a token for previews needs the project that they belong to: add --project")

@@ -63,7 +63,7 @@ func (u usersAPI) ChangeUser(ctx context.Context, name string, r api.UserChange,
 	if err != nil {
 		return api.NewUser{}, err
 	}
-	affected := u.l.owners.Affected(name, after)
+	affected := u.affected(name, after)
 
 	changed := api.NewUser{UserStatus: status}
 	if !dryRun {
@@ -90,7 +90,12 @@ func (u usersAPI) RemoveUser(ctx context.Context, name string) error {
 
 func (u usersAPI) DryRunRemoveUser(name string) (api.RemovedUser, error) {
 	_, _, err := u.PlanChange(name, api.UserChange{})
-	return api.RemovedUser{Name: name, Work: u.l.owners.Affected(name, app.Account{})}, err
+	return api.RemovedUser{Name: name, Work: u.affected(name, app.Account{})}, err
+}
+
+// affected returns all that a user would lose if their account became after.
+func (u usersAPI) affected(name string, after app.Account) []app.Work {
+	return append(u.l.owners.Affected(name, after), u.EndingTokens(name, after.Principal)...)
 }
 
 // noteWrongPassword is server.Config.OnWrongPassword.

@@ -38,6 +38,7 @@ func setUpWork(t *testing.T, c *clustertest.Cluster, who caller) {
 	task := `"spec": {"image": "cluster/shop/web"}, "callback_url": "` + outside + `"`
 	for _, line := range []string{
 		`POST /tokens {}`,
+		`POST /named-tokens {"name": "ci"}`,
 		`PUT /log-drains/out.shop {"url": "` + outside + `"}`,
 		`POST /alert-receivers {"url": "` + outside + `"}`,
 		`POST /tasks {"name": "job.shop", ` + task + `}`,
