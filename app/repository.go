@@ -71,6 +71,28 @@ type RepositoryStatus struct {
 // there is a problem.
 func (s RepositoryStatus) IsSettled() bool { return s.Problem != "" || (s.Done && s.Commit == s.Head) }
 
+// WebhookHost returns the host that routers get a certificate for, so that Git servers can send webhooks to it.
+func WebhookHost(domain string) string { return "webhook." + domain }
+
+// WebhookOrigin returns the beginning of the URL of webhooks. It has https if a name that leads to a router has a certificate
+// that Git servers trust, because GitLab sends the secret with each request. dashboard is the dashboard's host, and address a router's.
+func (r Routers) WebhookOrigin(dashboard, address string) string {
+	for _, host := range []string{WebhookHost(r.Domain), dashboard} {
+		if r.HasCertificate(host) && !strings.HasSuffix(host, ".localhost") {
+			return r.Origin(host, true)
+		}
+	}
+
+	// Only the names below the domain need to be in DNS, and a name below localhost would make a Git server call itself.
+	if !strings.HasSuffix("."+r.Domain, ".localhost") {
+		return r.Origin(WebhookHost(r.Domain), false)
+	}
+	if strings.Contains(address, ":") {
+		address = "[" + address + "]"
+	}
+	return r.Origin(address, false)
+}
+
 // A RepositoryWebhook holds the settings that a Git server needs to announce new commits.
 type RepositoryWebhook struct {
 	URL    string `json:"url"`                   // any other host name of a router works, too

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/netip"
 	"path/filepath"
-	"strings"
 
 	"lattice/app"
 	"lattice/internal/egress"
@@ -19,26 +18,12 @@ func (l *leader) openRepositories() (err error) {
 		Deployer: l.deploys,
 		Dir:      filepath.Join(l.cfg.DataDir, "git-downloads"),
 		Disk:     l.disk,
-		HookURL:  func() string { return l.ingress.HTTPURL(l.webhookHost()) },
+		HookURL:  func() string { return l.publicRouters().WebhookOrigin(l.cfg.Dashboard(), l.routerAddresses()[0]) },
 		User:     l.repositoryUser,
 		Account:  l.directory.Account,
 		Log:      l.log.With("part", "repositories"),
 	})
 	return err
-}
-
-// webhookHost returns the host in the URL of webhooks. Only the names below the domain need to be in DNS, and names
-// below localhost would make a Git server call itself.
-func (l *leader) webhookHost() string {
-	if !strings.HasSuffix("."+l.cfg.Domain, ".localhost") {
-		return "webhook." + l.cfg.Domain
-	}
-
-	host := l.routerAddresses()[0]
-	if strings.Contains(host, ":") {
-		return "[" + host + "]"
-	}
-	return host
 }
 
 // repositoryUser implements repositories.Config.User. An admin may use a Git server on a machine of the cluster, but

@@ -200,7 +200,7 @@ func (in *Ingress) clusterDomain() string {
 }
 
 func (in *Ingress) hasRoute(host string) bool {
-	isOwn := in.Router.IsOwnHost(host) || in.Router.IsDashboardHost(host)
+	isOwn := in.Router.IsOwnHost(host) || in.Router.IsDashboardHost(host) || host == app.WebhookHost(in.clusterDomain())
 	return in.Router.HasHost(host) || isOwn || (strings.HasPrefix(host, "*.") && len(in.Router.AppsOf(host)) > 0)
 }
 
