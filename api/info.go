@@ -17,6 +17,9 @@ type Info struct {
 	DashboardURL    string   `json:"dashboard_url,omitempty"`    // has a certificate from ACME or a file; empty: there is none
 	RouterAddresses []string `json:"router_addresses,omitempty"` // the IP addresses that the host names of apps should resolve to
 
+	// IsLocalOnly means that other machines can reach neither the API nor the apps. The setting `bind` changes that.
+	IsLocalOnly bool `json:"local_only,omitempty"`
+
 	// Protocol is the protocol number of the brain's version.
 	Protocol app.PeerProtocol `json:"protocol,omitempty"`
 
@@ -38,6 +41,6 @@ type SSH struct {
 	Fingerprint string `json:"fingerprint"` // of the host key: SHA256:…
 }
 
-// Settings are options of the whole cluster, by the names of their flags: domain, dashboard-host, api-allow, proxies, acme-url,
+// Settings are options of the whole cluster, by the names of their flags: bind, domain, dashboard-host, api-allow, proxies, acme-url,
 // acme-email, acme-ca, acme-dns, acme-dns-credentials and acme-dns-resolver. In a change, an empty value restores the default.
 type Settings map[string]string

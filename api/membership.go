@@ -116,4 +116,7 @@ type NewJoinToken struct {
 	JoinTokenStatus
 	Token string `json:"token"`        // the secret
 	CA    string `json:"ca,omitempty"` // the cluster's CA certificate (PEM), with which other programs can verify the brain
+
+	// Note says that the token has opened the cluster to other machines. It is empty if the cluster was open already.
+	Note string `json:"note,omitempty"`
 }

@@ -6,6 +6,7 @@ type FindingState string
 // Finding states, from best to worst.
 const (
 	FindingOK      FindingState = "ok"
+	FindingNote    FindingState = "note"    // a risk or a gap that may be intended
 	FindingUnknown FindingState = "unknown" // the check could not run; Message says why
 	FindingWarning FindingState = "warning" // works, but will cause trouble later or reduces performance
 	FindingBroken  FindingState = "broken"

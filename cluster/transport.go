@@ -67,6 +67,11 @@ func newTransport(network netstack.Network, cfg *memberlist.Config) (*limitedTra
 
 // listen opens the same port for TCP and UDP.
 func (t *limitedTransport) listen(ip string, port int) (err error) {
+	// Only a socket without an address follows the node's filter.
+	if ip == "0.0.0.0" {
+		ip = ""
+	}
+
 	t.tcp, err = t.net.Listen("tcp", net.JoinHostPort(ip, strconv.Itoa(port)))
 	if err != nil {
 		return err

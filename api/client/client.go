@@ -352,7 +352,8 @@ func (c *Client) whyUnreachable(err error) string {
 	case isNotTLS, errors.Is(err, http.ErrSchemeMismatch):
 		return fmt.Sprintf("can't reach the brain at %s: something else answers at that port, so check the address", c.URL())
 	case isNetwork:
-		return fmt.Sprintf("can't reach the brain at %s: check your network, and that its machine is up (%s)", c.URL(), cause)
+		return fmt.Sprintf("can't reach the brain at %s: check your network, that its machine is up, and that --bind "+
+			"lets other machines in (%s)", c.URL(), cause)
 	}
 	return fmt.Sprintf("can't reach the brain at %s: check that it is running (%s)", c.URL(), cause)
 }

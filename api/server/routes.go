@@ -295,6 +295,7 @@ func (s *server) info(*gin.Context) (api.Info, error) {
 	info := s.cfg.Info
 	info.Protocol = app.CurrentProtocol
 	if s.cfg.Settings != nil {
+		info.IsLocalOnly = s.cfg.Settings.IsLocalOnly()
 		info.AppsURL = s.cfg.Settings.AppsURL()
 		info.DashboardURL = s.cfg.Settings.DashboardURL()
 	}

@@ -20,6 +20,7 @@ type Settings interface {
 	// all open requests. client is the address and port of the caller, whom the changes must not lock out.
 	Change(changes api.Settings, client string) (next api.Settings, apply func(), err error)
 
+	IsLocalOnly() bool    // api.Info.IsLocalOnly
 	AppsURL() string      // api.Info.AppsURL
 	DashboardURL() string // api.Info.DashboardURL
 	Certificate(host string) app.HostCertificate

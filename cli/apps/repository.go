@@ -173,6 +173,10 @@ that is shown, use another one, or an address.`,
 
 		fmt.Fprintf(st.Out, "URL     %s\nSecret  %s\n", hook.URL, hook.Secret)
 		st.Info("Add these as a webhook in the repository's settings. Any host name or address of a router works in the URL.")
+
+		// Without the brain's answer, only the note is missing.
+		info, _ := c.Info(ctx)
+		cmdutil.NoteLocalOnly(st, info.IsLocalOnly)
 		return nil
 	})
 }

@@ -172,13 +172,14 @@ func countFindings(fs []app.Finding, state app.FindingState) (n int) {
 // writeFindings prints findings with the worst last, next to the prompt. With quiet, only failures and warnings are
 // printed.
 func writeFindings(w *cmdutil.Screen, fs []app.Finding, quiet bool) {
-	order := []app.FindingState{app.FindingOK, app.FindingUnknown, app.FindingWarning, app.FindingBroken}
+	order := []app.FindingState{app.FindingOK, app.FindingNote, app.FindingUnknown, app.FindingWarning, app.FindingBroken}
 	rank := func(f app.Finding) int { return slices.Index(order, f.State) }
 	fs = slices.Clone(fs)
 	slices.SortStableFunc(fs, func(a, b app.Finding) int { return cmp.Compare(rank(a), rank(b)) })
 
 	marks := map[app.FindingState]cmdutil.Field{
 		app.FindingOK: {Text: "✓", Style: cmdutil.Green}, app.FindingUnknown: {Text: "?", Style: cmdutil.Cyan},
+		app.FindingNote:    {Text: "i", Style: cmdutil.Cyan},
 		app.FindingWarning: {Text: "!", Style: cmdutil.Yellow}, app.FindingBroken: {Text: "✗", Style: cmdutil.Red},
 	}
 	for _, f := range fs {
@@ -193,8 +194,8 @@ func writeFindings(w *cmdutil.Screen, fs []app.Finding, quiet bool) {
 	}
 
 	if !quiet {
-		fmt.Fprintf(w, "\n%d ok, %d unknown, %d warnings, %d broken\n",
-			countFindings(fs, app.FindingOK), countFindings(fs, app.FindingUnknown),
+		fmt.Fprintf(w, "\n%d ok, %d notes, %d unknown, %d warnings, %d broken\n",
+			countFindings(fs, app.FindingOK), countFindings(fs, app.FindingNote), countFindings(fs, app.FindingUnknown),
 			countFindings(fs, app.FindingWarning), countFindings(fs, app.FindingBroken))
 	}
 }

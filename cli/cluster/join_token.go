@@ -88,6 +88,9 @@ func (f *joinFlags) create(cmd *cobra.Command, st *cmdutil.Streams) error {
 	if err != nil {
 		return fmt.Errorf("create a join token: %w", err)
 	}
+	if t.Note != "" {
+		st.Info("%s", t.Note)
+	}
 	if *f.out != cmdutil.AsTable {
 		return f.out.Encode(st.Out, t)
 	}

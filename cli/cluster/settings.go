@@ -17,6 +17,7 @@ import (
 
 // settingFlags has the help of each of the api.Settings.
 var settingFlags = map[string]string{
+	"bind":           "let other machines connect at `ADDRESS`: 0.0.0.0 for all of the brain's, or 127.0.0.1 for none",
 	"domain":         "serve apps at NAME.`DOMAIN`",
 	"dashboard-host": "serve the dashboard at `HOST`, on the API's port (default: dashboard.DOMAIN)",
 	"api-allow":      "admit only the cluster's machines and these comma-separated `NETWORKS` to the API, the dashboard and SSH",
@@ -33,7 +34,7 @@ var settingFlags = map[string]string{
 func newClusterShow(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "show",
-		Short:   "Show the cluster's domain, ACME settings, proxies and allow list",
+		Short:   "Show the cluster's address, domain, ACME settings, proxies and allow list",
 		Example: st.Program + " cluster show",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
@@ -63,16 +64,19 @@ func newClusterSet(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "set",
 		Aliases: []string{"update"},
-		Short:   "Change the running cluster's domain, ACME settings, proxies or allow list",
-		Long: `Change the running cluster's domain, ACME settings, proxies or allow list. They stay, also after a restart. An
-empty value restores the default, and --acme-url '' turns ACME off.
+		Short:   "Change the running cluster's address, domain, ACME settings, proxies or allow list",
+		Long: `Change the running cluster's address, domain, ACME settings, proxies or allow list. They stay, also after a
+restart. An empty value restores the default, and --acme-url '' turns ACME off.
+
+A new cluster from 'lattice up' only answers its own machine. --bind opens it, and so do a domain and ACME.
 
 Apps keep serving, but deploys, backups and sessions that are under way are interrupted. With a new domain,
 apps move to NAME.DOMAIN immediately, and their old addresses stop working.
 
 Once ACME or one of your own certificates covers the dashboard's host, browsers trust the dashboard at
 https://HOST:7443. That name must resolve to a brain.`,
-		Example: st.Program + " cluster set --domain apps.example.com\n" +
+		Example: st.Program + " cluster set --bind 0.0.0.0\n" +
+			st.Program + " cluster set --domain apps.example.com\n" +
 			st.Program + " cluster set --acme-url https://acme-v02.api.letsencrypt.org/directory --acme-email me@example.com\n" +
 			st.Program + " cluster set --proxies cloudflare\n" +
 			st.Program + " cluster set --api-allow 203.0.113.7,10.8.0.0/24",
@@ -130,6 +134,12 @@ func ChangeSettings(ctx context.Context, st *cmdutil.Streams, c *client.Client, 
 	info, err := c.Info(ctx)
 	if err != nil {
 		return nil, err
+	}
+	hasOpened := before["bind"] != after["bind"] && !info.IsLocalOnly
+	if hasOpened {
+		st.Info("Other machines can now reach this cluster and its apps.")
+	} else if before["bind"] != after["bind"] || before["domain"] != after["domain"] {
+		cmdutil.NoteLocalOnly(st, info.IsLocalOnly)
 	}
 	if before["domain"] != after["domain"] && !strings.HasSuffix(info.Domain, ".localhost") {
 		st.Info("\nApps are now at NAME.%s, which needs this DNS record:", info.Domain)

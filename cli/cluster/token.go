@@ -112,6 +112,7 @@ func addNamedToken(ctx context.Context, st *cmdutil.Streams, r api.NamedTokenReq
 		variables += " and LATTICE_PROJECT=" + app.ProjectOfEntry(t.Projects[0])
 	}
 	st.Info("In CI, put it into LATTICE_TOKEN, and set %s.", variables)
+	cmdutil.NoteLocalOnly(st, info.IsLocalOnly)
 	return nil
 }
 

@@ -171,6 +171,7 @@ func printUserToken(ctx context.Context, st *cmdutil.Streams, c *client.Client, 
 	fmt.Fprintln(st.Out, u.Token)
 	info, _ := c.Info(ctx) // without it, the address is the target's
 	st.Info("%s is %s, and can log in with this token: ltc login %s", u.Name, rightsText(u.UserStatus), addressForOthers(c, info))
+	cmdutil.NoteLocalOnly(st, info.IsLocalOnly)
 	return nil
 }
 
@@ -355,6 +356,7 @@ cluster. A new user with the same name inherits nothing.`,
 			all = append(all, removed)
 			if *out == cmdutil.AsTable {
 				st.Success(name, result, name)
+				st.Info("  %-7s  their password, their own token and their logins", app.OutcomeEnds)
 				printWork(st, removed.Work)
 				st.Info("Apps, volumes and backup plans stay with their project or the cluster.")
 			}

@@ -71,6 +71,7 @@ their token and password gets one, too.`,
 			st.Info("\nBrowsers will warn about the link's certificate until the cluster has ACME or your own certificate: see "+
 				"'%s cluster set --help'. The command needs neither.", st.Program)
 		}
+		cmdutil.NoteLocalOnly(st, info.IsLocalOnly)
 		return nil
 	})
 	return cmd

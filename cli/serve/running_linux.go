@@ -28,6 +28,9 @@ func changeRunning(cmd *cobra.Command, st *cmdutil.Streams, cfg config.BrainConf
 			changes[key] = value
 		}
 	}
+	if cmd.Flags().Changed("bind") {
+		changes["bind"] = cmd.Flag("bind").Value.String()
+	}
 	if run.LockOwner(cfg.DataDir) == 0 || (len(changes) == 0 && !detach) { // without --detach, the start reports that Lattice runs
 		return false, nil
 	}

@@ -55,6 +55,9 @@ func newUp(st *cmdutil.Streams) *cobra.Command {
 		Long: `Start Lattice on this machine: a brain and a cell in one process. It needs root, and first checks
 that containers can run here. It logs in root and the user who has called sudo.
 
+A new cluster only answers this machine. --bind 0.0.0.0 opens it to the network, and so do a domain and a
+join token.
+
 With --detach, it outlives your login, and stops the apps cleanly when systemd shuts the machine down.
 It only starts at boot after 'lattice install up'.
 
@@ -321,6 +324,11 @@ func printReady(cmd *cobra.Command, st *cmdutil.Streams, cfg config.BrainConfig)
 				r.Domain, cmdutil.ClientProgram(), asked.Value)
 		}
 
+		// A firewall's closed ports only matter once the cluster is open.
+		cmdutil.NoteLocalOnly(st, r.IsLocalOnly)
+		if r.IsLocalOnly {
+			r.Firewall.Closed = nil
+		}
 		printFirewall(st, r.Firewall)
 		if !r.HasApps && !cmd.Flags().Changed("sample") { // with that flag, the parent process is about to create the app
 			st.Info("\nNext: %s create hello lattice/hello", cmdutil.ClientProgram())

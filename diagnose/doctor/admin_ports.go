@@ -9,11 +9,17 @@ import (
 	"lattice/app"
 )
 
+// OpenPortsCheck is the name of the check of who can connect.
+const OpenPortsCheck = "open ports"
+
 // AdminPorts describes a brain's ports that aren't for apps, and that accept clients from outside the cluster.
 type AdminPorts struct {
 	Host              netip.Addr     // the address that the machine advertises
 	API, SSH, Metrics netip.AddrPort // where they listen; zero if one is off
 	Allowed           []netip.Prefix // the allow list of API and SSH; empty: everybody
+
+	// IsLocalOnly means that other machines can't reach the apps either.
+	IsLocalOnly bool
 
 	// IsReachable means that the internet reaches the machine even if Host is private, as in most clouds. An ACME CA's HTTP
 	// challenge is evidence of that.
@@ -44,11 +50,15 @@ func (p AdminPorts) Finding() app.Finding {
 	}
 	add("the router's metrics", p.Metrics, "give --metrics a private address")
 
-	f := app.Finding{Check: "open ports", State: app.FindingOK}
+	f := app.Finding{Check: OpenPortsCheck, State: app.FindingOK}
 	switch {
+	case len(open) == 0 && p.IsLocalOnly:
+		f.Message = "only this machine can reach the cluster and its apps"
 	case len(open) == 0:
 		f.Message = "the API and SSH only admit this machine, or the addresses on their allow list"
 	case !isExposed:
+		f.State = app.FindingNote
+		f.Fix = strings.Join(fixes, "; ")
 		f.Message = "everybody who can reach this machine can connect to " + strings.Join(open, ", ")
 	default:
 		f.State = app.FindingWarning

@@ -135,7 +135,7 @@ func (in ClusterInput) checkCells() []app.Finding {
 	}
 
 	if alive > 0 {
-		fs = append(fs, ok("cells", "%d of %d are available", alive, len(in.Cells)))
+		fs = append(fs, okIf(alive == len(in.Cells), ok("cells", "%d of %d are available", alive, len(in.Cells))))
 		if free < app.DefaultMemoryMB {
 			fs = append(fs, warning("room", "add a cell, or ask for fewer or smaller instances",
 				"no cell has more than %d MiB of memory left for instances", free))
@@ -266,7 +266,7 @@ func (in ClusterInput) checkApps() []app.Finding {
 		}
 	}
 
-	return append(fs, ok("apps", "%d of %d are healthy", well, len(in.Apps)))
+	return append(fs, okIf(well == len(in.Apps), ok("apps", "%d of %d are healthy", well, len(in.Apps))))
 }
 
 // AppProblem returns a description of the problem with an app's instances, or "" if there is no problem, and the number

@@ -36,6 +36,18 @@ func ok(check, format string, args ...any) app.Finding {
 	return app.Finding{Check: check, State: app.FindingOK, Message: fmt.Sprintf(format, args...)}
 }
 
+func note(check, fix, format string, args ...any) app.Finding {
+	return app.Finding{Check: check, State: app.FindingNote, Message: fmt.Sprintf(format, args...), Fix: fix}
+}
+
+// okIf returns f, which only keeps its tick if all is well.
+func okIf(isWell bool, f app.Finding) app.Finding {
+	if !isWell {
+		f.State = app.FindingNote
+	}
+	return f
+}
+
 func unknown(check, format string, args ...any) app.Finding {
 	return app.Finding{Check: check, State: app.FindingUnknown, Message: fmt.Sprintf(format, args...)}
 }

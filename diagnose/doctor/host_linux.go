@@ -45,7 +45,7 @@ func Git(wanted bool) app.Finding {
 	case wanted:
 		return warning(check, "apt install git", missing)
 	}
-	return ok(check, missing+"; the package is git")
+	return note(check, "apt install git", missing)
 }
 
 func checkLattice(cfg HostConfig) app.Finding {
@@ -87,7 +87,7 @@ func checkSeccomp() app.Finding {
 
 func checkAppArmor() app.Finding {
 	if !apparmor.Enabled() {
-		return ok("apparmor", "is not enabled on this host, so containers get no profile")
+		return note("apparmor", "", "is not enabled on this host, so containers get no profile")
 	}
 	if apparmor.Parser() == "" {
 		return warning("apparmor", "install the package apparmor (apparmor-parser on SUSE), then restart the apps",

@@ -15,8 +15,8 @@ import (
 // finish.
 const RecentBackup = 36 * time.Hour
 
-// Losses returns a finding for each machine, with the consequences of losing that machine now. The findings are never
-// warnings, because a single machine without copies is a valid choice.
+// Losses returns a finding for each machine, with the consequences of losing that machine now. A loss is a note and not
+// a warning, because a single machine without copies is a valid choice.
 func Losses(in ClusterInput) (fs []app.Finding) {
 	in = in.withoutForks()
 	var machines []string
@@ -38,7 +38,8 @@ func Losses(in ClusterInput) (fs []app.Finding) {
 		f := ok("loss of "+name, "apps that would stop: %s; data without a copy or a recent backup: %s",
 			cmp.Or(strings.Join(slices.Concat(loss.Stops, loss.NeedsFailover), ", "), "none"), cmp.Or(strings.Join(loss.Data, ", "), "none"))
 		f.Loss = &loss
-		fs = append(fs, f)
+		isHarmless := len(loss.Stops)+len(loss.NeedsFailover)+len(loss.Data) == 0 && !loss.Backups
+		fs = append(fs, okIf(isHarmless, f))
 	}
 	return fs
 }

@@ -32,7 +32,9 @@ func (in ClusterInput) checkRecovery() (fs []app.Finding) {
 	})
 	listed := on[:min(len(on), maxRecoveries)]
 	for _, name := range listed {
-		fs = append(fs, ok(check, "%s can be restored %s", name, in.describeWindows(in.Databases[name].Recovery.Windows)))
+		windows := in.Databases[name].Recovery.Windows
+		reachesNow := len(windows) > 0 && windows[len(windows)-1].Until.IsZero()
+		fs = append(fs, okIf(reachesNow, ok(check, "%s can be restored %s", name, in.describeWindows(windows))))
 	}
 	if rest := on[len(listed):]; len(rest) > 0 {
 		f := ok(check, "at least as much history is kept of %s", JoinSome(rest))
@@ -41,9 +43,7 @@ func (in ClusterInput) checkRecovery() (fs []app.Finding) {
 	}
 
 	if len(off) > 0 {
-		f := ok(check, "it's off for %s", JoinSome(off))
-		f.Fix = fmt.Sprintf("%s database recovery %s on", in.Program, off[0])
-		fs = append(fs, f)
+		fs = append(fs, note(check, fmt.Sprintf("%s database recovery %s on", in.Program, off[0]), "it's off for %s", JoinSome(off)))
 	}
 	return fs
 }

@@ -48,7 +48,8 @@ func TestRecoveryFindings(t *testing.T) {
 
 		got := slices.DeleteFunc(doctor.Cluster(in), func(f app.Finding) bool { return f.Check != "point-in-time recovery" })
 		says := func(f app.Finding, want string) bool {
-			return f.State == app.FindingOK && strings.HasPrefix(f.Message+" → "+f.Fix, want)
+			isWell := strings.Contains(f.Message, " to now") || strings.HasPrefix(f.Message, "at least")
+			return (f.State == app.FindingOK) == isWell && f.Rule == "" && strings.HasPrefix(f.Message+" → "+f.Fix, want)
 		}
 		if !slices.EqualFunc(got, tt.want, says) {
 			t.Errorf("%s: got %+v, want %q", name, got, tt.want)

@@ -26,7 +26,7 @@ func TestSwap(t *testing.T) {
 			App: app.App{Name: "web", Scale: app.Scale{Instances: 1}}, Instances: []app.Instance{{Cell: "c1", State: app.Running, Sleep: sleep}},
 		}
 		in := doctor.ClusterInput{Program: "ltc", Now: now, Client: "1", Brain: "1", Cells: []app.Cell{c}, Apps: []app.Status{web}}
-		fs := slices.DeleteFunc(doctor.Cluster(in), func(f app.Finding) bool { return f.State == app.FindingOK })
+		fs := slices.DeleteFunc(doctor.Cluster(in), func(f app.Finding) bool { return f.State == app.FindingOK || f.Loss != nil })
 		if !tt.warns && len(fs) == 0 {
 			continue
 		}

@@ -5,6 +5,7 @@ package netstack
 import (
 	"context"
 	"net"
+	"strings"
 )
 
 // A Stack replaces the kernel's TCP and UDP.
@@ -23,6 +24,9 @@ type Stack interface {
 // A Network opens the sockets of a node. The zero value uses the kernel.
 type Network struct {
 	Stack Stack
+
+	// Filter guards the kernel's sockets that listen on a port without naming an address. It may be nil.
+	Filter *Filter
 }
 
 // A DialFunc is like net.Dialer.DialContext.
@@ -38,10 +42,18 @@ func (n Network) Dialer(d net.Dialer) DialFunc {
 	}
 }
 
+// FilterOf returns the filter for a socket that listens on an address, which is nil if the address names a host.
+func (n Network) FilterOf(address string) *Filter {
+	if !strings.HasPrefix(address, ":") {
+		return nil
+	}
+	return n.Filter
+}
+
 // Listen is like net.Listen.
 func (n Network) Listen(network, address string) (net.Listener, error) {
 	if n.Stack == nil {
-		return net.Listen(network, address)
+		return n.FilterOf(address).Listen(context.Background(), net.ListenConfig{}, network, address)
 	}
 	return n.Stack.Listen(network, address)
 }
@@ -49,7 +61,7 @@ func (n Network) Listen(network, address string) (net.Listener, error) {
 // ListenPacket is like net.ListenPacket.
 func (n Network) ListenPacket(network, address string) (net.PacketConn, error) {
 	if n.Stack == nil {
-		return net.ListenPacket(network, address)
+		return n.FilterOf(address).ListenPacket(context.Background(), net.ListenConfig{}, network, address)
 	}
 	return n.Stack.ListenPacket(network, address)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"strconv"
+	"strings"
 
 	"lattice/node/config"
 	"lattice/node/replica/state"
@@ -50,7 +51,8 @@ func (b *brain) readyInfo(ctx context.Context) Ready {
 		Domain:       j.Domain,
 		RouterURL:    b.ingress.HTTPURL(j.Domain),
 		AppsURL:      b.ingress.Routers(j.Domain).DomainURL(),
-		Note:         b.ingress.Note,
+		Note:         strings.TrimSpace(b.ingress.Note + "\n" + b.openedNote),
+		IsLocalOnly:  b.cfg.IsLocalOnly(b.binding.get()),
 		Address:      joinAddress(b.members.Host().String(), strconv.Itoa(run.Port(b.apiLn))),
 		DataDir:      b.cfg.DataDir,
 		CloudFoundry: b.cfg.CloudFoundry,

@@ -2,6 +2,7 @@ package brain
 
 import (
 	"encoding/json"
+	"fmt"
 	"net"
 	"net/http"
 	"net/netip"
@@ -49,12 +50,28 @@ func (l *leader) applyAllowList(next http.Handler) http.Handler {
 
 // checkOpenPorts returns the finding about who can reach the ports that aren't for apps.
 func (l *leader) checkOpenPorts() app.Finding {
-	router := l.cfg.Router
+	router, binding := l.cfg.Router, l.binding.get()
+	if err := checkBindAddress(binding); err != nil {
+		return app.Finding{
+			Check:   doctor.OpenPortsCheck,
+			State:   app.FindingBroken,
+			Message: fmt.Sprintf("no other machine can connect, because this one has lost the address %s that it is bound to", binding.Address),
+			Fix:     "bind to another one, or to all with 'ltc cluster set --bind 0.0.0.0'",
+		}
+	}
+
+	reachedAt := func(option string, ln netip.AddrPort) netip.AddrPort {
+		if !ln.IsValid() {
+			return ln
+		}
+		return netip.AddrPortFrom(binding.ReachedAt(option), ln.Port())
+	}
 	ports := doctor.AdminPorts{
 		Host:        l.members.Host(),
-		API:         listenAddress(l.apiLn),
-		SSH:         listenAddress(l.sshLn),
-		Metrics:     l.ingress.MetricsAddr(),
+		API:         reachedAt(l.cfg.API, listenAddress(l.apiLn)),
+		SSH:         reachedAt(l.cfg.SSH, listenAddress(l.sshLn)),
+		Metrics:     reachedAt(router.MetricsAddr, l.ingress.MetricsAddr()),
+		IsLocalOnly: l.cfg.IsLocalOnly(binding),
 		Allowed:     l.cfg.APIAllow,
 		IsReachable: router.ACMEURL != "" && router.ACMEDNS == "",
 	}

@@ -11,6 +11,7 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/internal/diskspace"
+	"lattice/node/config"
 	"lattice/node/replica/state"
 	"lattice/node/routing/ingress"
 	"lattice/node/run"
@@ -22,13 +23,29 @@ const roomForNewDomain = 16 << 20
 // settingsAPI implements server.Settings.
 type settingsAPI struct{ l *leader }
 
-func (s settingsAPI) InForce() api.Settings { return s.l.cfg.LiveOptions() }
+func (s settingsAPI) InForce() api.Settings { return s.settingsOf(s.l.cfg) }
+
+func (s settingsAPI) settingsOf(cfg config.BrainConfig) api.Settings {
+	settings := cfg.LiveOptions()
+	settings[bindSetting] = s.l.binding.get().Address.String()
+	return settings
+}
+
+func (s settingsAPI) IsLocalOnly() bool { return s.l.cfg.IsLocalOnly(s.l.binding.get()) }
 
 func (s settingsAPI) Change(changes api.Settings, client string) (next api.Settings, apply func(), err error) {
 	l := s.l
 	stored, err := state.ReadSettings(l.store)
 	if err != nil {
 		return nil, nil, err
+	}
+
+	binding := l.binding.get()
+	if text, isAsked := changes[bindSetting]; isAsked {
+		if binding, err = l.planBinding(text, client); err != nil {
+			return nil, nil, err
+		}
+		delete(changes, bindSetting)
 	}
 
 	cfg, changes, err := l.shared.own.ChangeLiveOptions(stored.Cluster, changes)
@@ -54,8 +71,11 @@ func (s settingsAPI) Change(changes api.Settings, client string) (next api.Setti
 	if err := l.setOptions(changes); err != nil {
 		return nil, nil, err
 	}
+	if err := l.binding.set(binding.OpenFor(cfg.NetworkNeed())); err != nil {
+		return nil, nil, err
+	}
 
-	next = cfg.LiveOptions()
+	next = s.settingsOf(cfg)
 	return next, func() {
 		if !maps.Equal(next, s.InForce()) {
 			l.store.End(errors.New("an admin has changed the cluster's settings"))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/x509"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"time"
 
@@ -204,10 +205,17 @@ func (t trustAPI) CreateJoinToken(r api.JoinTokenRequest) (api.NewJoinToken, err
 	if err != nil {
 		return api.NewJoinToken{}, err
 	}
+
+	// The cluster only opens for a request that is valid.
+	note, err := t.l.openForJoining()
+	if err != nil {
+		return api.NewJoinToken{}, errors.Join(err, t.l.secrets.RevokeToken(token.ID))
+	}
 	return api.NewJoinToken{
 		JoinTokenStatus: tokenStatus(token),
 		Token:           auth.Token{CA: t.l.ca.Hash(), Secret: secret}.Reveal(),
 		CA:              string(t.l.ca.PEM()),
+		Note:            note,
 	}, nil
 }
 

@@ -52,6 +52,9 @@ type brain struct {
 	quorum *quorum.Quorum
 	leader atomic.Pointer[leader] // of the current term; nil: this brain doesn't lead
 
+	binding    *binding
+	openedNote string // says that the settings of this start have opened the cluster; empty: they haven't
+
 	sockets *systemd.Sockets
 	apiLn   net.Listener
 	sshLn   net.Listener // nil: the SSH server is disabled
@@ -106,9 +109,15 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 	}
 
 	failed, log := failures.Watch(log)
+	binding, err := openBinding(&cfg, localCell != "", log)
+	if err != nil {
+		return nil, err
+	}
+
 	b := &brain{
 		opened:    time.Now().UTC(),
 		cfg:       cfg,
+		binding:   binding,
 		dir:       filepath.Join(cfg.DataDir, "brain"),
 		localCell: localCell,
 		node:      node,
@@ -119,6 +128,10 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 	}
 	b.inheritSettings()
 	cfg = b.cfg
+	if b.openedNote, err = binding.openFor(cfg.NetworkNeed()); err != nil {
+		return nil, err
+	}
+
 	b.ingress = ingress.New(b.cfg.Router, b.cfg.Net, localCell, log)
 	defer func() {
 		if err != nil {

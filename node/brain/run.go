@@ -46,6 +46,7 @@ type Ready struct {
 
 	CloudFoundry bool // the API also serves the cf command line
 	HasApps      bool // as far as this brain knows
+	IsLocalOnly  bool // see api.Info
 }
 
 // Run runs a brain until ctx is done, and calls ready when the API is up. netd connects the brain's router with the
@@ -135,6 +136,9 @@ func runWithCell(
 	}
 	defer b.close()
 
+	// The binding may have changed the address, and the cell's ports follow it too.
+	cfg.Cell.Net, cfg.Cell.Advertise = b.cfg.Net, b.cfg.Advertise
+	cfg.Cell.FollowAddress = b.cfg.FollowAddress
 	c := cell.New(cfg.Cell, host, b.disk, version, log)
 	defer c.Close()
 

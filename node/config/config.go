@@ -50,6 +50,8 @@ type BrainConfig struct {
 	SSH    string // "ip:port" of the SSH server; empty: port 2222 if free; SSHOff: disabled
 	Domain string // apps are served at NAME.Domain
 
+	Bind netip.Addr // see StartBinding; zero unless it is set
+
 	DashboardHost string         // see Dashboard; empty: the default
 	Proxies       app.Proxies    // trusted by all routers, besides each one's own RouterConfig.TrustedProxies
 	APIAllow      []netip.Prefix // who may connect to the API and SSH ports, besides the cluster's machines; empty: everybody

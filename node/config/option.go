@@ -66,6 +66,13 @@ func mainOptions() []option {
 		},
 		{key: "gossip", roles: roleAll, defaultValue: ":7946", usage: "gossip with other nodes on `[IP]:PORT`, over TCP and UDP"},
 
+		{
+			key:          "bind",
+			roles:        roleBrain | roleUp,
+			defaultValue: "",
+			defaultText:  "as before; only this machine for a new 'lattice up'",
+			usage:        "let other machines connect at `ADDRESS`: 0.0.0.0 for all of this machine's, or 127.0.0.1 for none",
+		},
 		{key: "api", roles: roleBrain | roleUp, defaultValue: ":" + apiPort, usage: "serve the API on `[IP]:PORT`"},
 		{
 			key:          "peer",

@@ -158,6 +158,7 @@ func (r *reader) brain(common Common) BrainConfig {
 	b.Proxies = proxies
 
 	r.otherBrains(&b)
+	b.Bind = r.bind(b)
 	r.requireDistinctPorts("api", b.API, "gossip", b.Gossip)
 	r.requireDistinctPorts("api", b.API, "http", b.Router.HTTP)
 	r.requireDistinctPorts("gossip", b.Gossip, "http", b.Router.HTTP)

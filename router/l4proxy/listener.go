@@ -141,14 +141,14 @@ func (p *Proxy) open(ctx context.Context, wg *sync.WaitGroup, l *listener, addre
 		err = p.openRange(ctx, wg, l, address)
 	} else if l.protocol == app.UDP {
 		var conn net.PacketConn
-		if conn, err = p.listenConfig(address).ListenPacket(ctx, "udp", at); err == nil {
+		if conn, err = p.cfg.Filter.ListenPacket(ctx, p.listenConfig(address), "udp", at); err == nil {
 			s := &udpSocket{conn.(*net.UDPConn), l.listenerKey, l.port, address}
 			l.sockets[address] = s
 			wg.Go(func() { p.receive(ctx, wg, s) })
 		}
 	} else {
 		var ln net.Listener
-		if ln, err = p.listenConfig(address).Listen(ctx, "tcp", at); err == nil {
+		if ln, err = p.cfg.Filter.Listen(ctx, p.listenConfig(address), "tcp", at); err == nil {
 			l.sockets[address] = ln
 			wg.Go(func() { p.accept(ctx, wg, ln.(*net.TCPListener), l.listenerKey) })
 		}
@@ -180,11 +180,11 @@ func (p *Proxy) addresses() ([]netip.Addr, error) {
 }
 
 // listenConfig returns how to open a port at an address.
-func (p *Proxy) listenConfig(address netip.Addr) *net.ListenConfig {
+func (p *Proxy) listenConfig(address netip.Addr) net.ListenConfig {
 	if !slices.Contains(p.cfg.Floating, address) {
-		return new(net.ListenConfig)
+		return net.ListenConfig{}
 	}
-	return &net.ListenConfig{Control: setOptions(socketOption{syscall.SOL_IP, syscall.IP_FREEBIND, 1})}
+	return net.ListenConfig{Control: setOptions(socketOption{syscall.SOL_IP, syscall.IP_FREEBIND, 1})}
 }
 
 // localAddresses returns the addresses of this machine, without link-local addresses, which are only used with the

@@ -104,7 +104,7 @@ func (p *Proxy) openInRange(ctx context.Context, wg *sync.WaitGroup, r *socketRa
 	if r.protocol == app.TCP {
 		cfg := p.listenConfig(r.address)
 		cfg.SetMultipathTCP(false) // which takes two sockets
-		ln, err := cfg.Listen(ctx, "tcp", at)
+		ln, err := p.cfg.Filter.Listen(ctx, cfg, "tcp", at)
 		if err != nil {
 			return err
 		}
@@ -121,7 +121,7 @@ func (p *Proxy) openInRange(ctx context.Context, wg *sync.WaitGroup, r *socketRa
 		cfg.Control = receivePacketInfo
 	}
 
-	conn, err := cfg.ListenPacket(ctx, "udp", at)
+	conn, err := p.cfg.Filter.ListenPacket(ctx, cfg, "udp", at)
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@ import (
 
 	"lattice/app"
 	"lattice/internal/backoff"
+	"lattice/internal/netstack"
 	"lattice/internal/notify"
 	"lattice/router"
 	"lattice/router/connlimit"
@@ -31,6 +32,9 @@ type Config struct {
 	Ports router.Ports           // the ports of the HTTP router, which serves any TCP routes there
 	Local func(cell string) bool // see NewTableBuilder
 	Log   *slog.Logger           // nil: no logging
+
+	// Filter guards all ports. It may be nil.
+	Filter *netstack.Filter
 
 	// Floating lists addresses that this machine holds only at times. Their ports are always open, and so are ready
 	// when an address arrives.

@@ -30,6 +30,7 @@ const (
 func TestJourney(t *testing.T) {
 	t.Parallel()
 	h := newLab(t, "one").host("one")
+	h.in.KeepsDefaultBind = true
 	shell := h.readersShell(h.homeWithLtc(), "shop")
 
 	tested := []string{readmeScale, readmeDashboard, readmeVolume, readmeFork, readmeDatabase}

@@ -27,6 +27,9 @@ type Host struct {
 	Data      string // lattice's data directory
 	Home      string // the parent of ltc's .lattice directory
 
+	// KeepsDefaultBind leaves a new cluster on this host closed. Otherwise, other hosts can reach it.
+	KeepsDefaultBind bool
+
 	lab  *Lab
 	port string // of the switch
 }
@@ -43,6 +46,9 @@ func (h *Host) SetCable(in bool) error {
 func (h *Host) Command(name string, args ...string) *exec.Cmd {
 	cmd := exec.Command("nsenter", append([]string{"--net=/run/netns/" + h.Namespace, name}, args...)...)
 	cmd.Env = append(os.Environ(), "LATTICE_DATA_DIR="+h.Data, "LATTICE_CLI_HOME="+h.Home, "LATTICE_CELL_ID="+h.Name, "NO_COLOR=1")
+	if !h.KeepsDefaultBind {
+		cmd.Env = append(cmd.Env, "LATTICE_BIND=0.0.0.0")
+	}
 	return cmd
 }
 

@@ -17,6 +17,16 @@ import (
 // loopback, bridge or tunnel of ours, else 127.0.0.1.
 func Detect() netip.Addr { return current(netip.AddrFrom4([4]byte{127, 0, 0, 1}), nil) }
 
+// IsOwn reports whether an interface of this machine has an address.
+func IsOwn(ip netip.Addr) bool {
+	// After an error the list is empty, and no address counts as ours.
+	all, _ := net.InterfaceAddrs()
+	return slices.ContainsFunc(all, func(a net.Addr) bool {
+		own, err := netip.ParsePrefix(a.String())
+		return err == nil && own.Addr() == ip
+	})
+}
+
 // A network holds the candidate addresses from a machine's routes and interfaces.
 type network struct {
 	byDefault netip.Addr   // the source of the default route; zero: there is none

@@ -81,7 +81,8 @@ func Inherit() (*Sockets, error) {
 // name must be the same in every process and consist of letters, digits and hyphens.
 func (s *Sockets) Listen(name, addr string) (net.Listener, error) {
 	for i, k := range s.stored {
-		if k.name == name && listensOn(k.ln, addr) {
+		// A socket that can't be filtered is replaced.
+		if k.name == name && listensOn(k.ln, addr) && s.Net.FilterOf(addr).Adopt(k.ln) == nil {
 			s.stored = append(s.stored[:i], s.stored[i+1:]...)
 			return k.ln, nil
 		}

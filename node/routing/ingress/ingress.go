@@ -145,6 +145,7 @@ func (in *Ingress) Open(dir string, own func(name string) (*tls.Certificate, err
 
 	ports := l4proxy.Config{
 		Host:          listenHost(in.httpLn),
+		Filter:        in.net.Filter,
 		Ports:         in.RouterPorts(),
 		Local:         in.IsLocal,
 		Floating:      in.cfg.FloatingAddresses,
@@ -192,6 +193,19 @@ func listenHost(ln net.Listener) netip.Addr {
 		return at
 	}
 	return netip.Addr{}
+}
+
+// SetContainerSources tells the router how to recognize containers, and lets them connect where other machines can't.
+func (in *Ingress) SetContainerSources(s app.ContainerSources) {
+	wasAdmitted := in.Router.IsContainer(s.Range.Addr())
+	in.Router.SetContainerSources(s)
+	if wasAdmitted || !s.Range.IsValid() {
+		return
+	}
+
+	if err := in.net.Filter.Change(func(a *netstack.Admission) { a.From = []netip.Prefix{s.Range} }); err != nil {
+		in.log.Error("can't let containers connect to this machine's ports: restart Lattice", "err", err)
+	}
 }
 
 // NewTable returns a builder for the router's table.

@@ -111,7 +111,7 @@ func (p *PrivateNetwork) setCell(n *wire.CellNetwork) {
 		p.member = n
 		p.isNew = true
 		if in := p.routes.Ingress; in != nil {
-			in.Router.SetContainerSources(n.Sources)
+			in.SetContainerSources(n.Sources)
 		}
 	}
 }

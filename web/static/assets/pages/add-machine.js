@@ -34,7 +34,7 @@ function Commands({ token }) {
       <h2>Run this as root on the new machine</h2>
       <span class="muted">
         It downloads Lattice from the brain and installs it as a service. The token in it works once, until
-        ${moment(token.expires_at)}, and won't be shown again.
+        ${moment(token.expires_at)}, and won't be shown again. ${token.note}
       </span>
     </div>
     <label class="field">
@@ -76,6 +76,7 @@ function Start({ created }) {
   return html`<${Failure} error=${error} />
     <${Empty} icon="Server" title="Give your apps more room">
       <p>You need root on a Linux machine that has systemd and curl, and can reach the other machines.</p>
+      ${session.info.local_only && html`<p>A join token opens this cluster and its apps to the network.</p>`}
       <button class="primary" disabled=${busy} onClick=${create}>Create a join token</button>
     <//>`;
 }

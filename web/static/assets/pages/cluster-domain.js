@@ -9,6 +9,7 @@ import { shell } from '../format.js';
 const LETS_ENCRYPT = 'https://acme-v02.api.letsencrypt.org/directory';
 const RESTART_TIMEOUT = 120000; // milliseconds
 const INTERRUPTION = 'Apps keep serving, but running deploys, backups and terminals are interrupted.';
+const LOCAL_ONLY = 'Other machines reach neither the dashboard nor the apps.';
 
 const authorityOf = (url) => ({ '': 'off', [LETS_ENCRYPT]: 'letsencrypt' })[url] ?? 'other';
 
@@ -28,13 +29,16 @@ function DomainSettings() {
   const sources = { off: "Let's Encrypt is off.", letsencrypt: "From Let's Encrypt", other: `From ${url}` };
   const actions = html`<button onClick=${() => changeDomain(settings, reload)}>Change the domain</button>
     <button onClick=${() => changeACME(settings, reload)}>${url ? 'Change HTTPS' : 'Set up HTTPS'}</button>
-    <button onClick=${() => changeProxies(settings, reload)}>Change proxies</button>`;
+    <button onClick=${() => changeProxies(settings, reload)}>Change proxies</button>
+    <button onClick=${() => changeBind(settings, reload)}>Change who can connect</button>`;
   return html`<${Section} title="Cluster domain" sub="Every app gets its default address here." actions=${actions}>
     <dl class="card kv flush">
       <dt>Domain</dt>
       <dd>${settings.domain}</dd>
       <dt>Router address</dt>
       <dd>${session.info.router_addresses?.join(', ')}</dd>
+      <dt>Bound to</dt>
+      <dd>${settings.bind} ${session.info.local_only && html`<div class="muted">${LOCAL_ONLY}</div>`}</dd>
       <dt>Certificates</dt>
       <dd>${sources[authorityOf(url)]} ${url && html`<div class="muted">${settings['acme-email']}</div>`}</dd>
       <dt>Trusted proxies</dt>
@@ -83,8 +87,32 @@ function changeDomain(settings, done) {
         <div class="wrap">
           Point the DNS name <code>*.${f.domain.trim() || 'DOMAIN'}</code> at
           ${session.info.router_addresses?.join(', ')}, or at your public address if the cluster is behind NAT.
+          ${session.info.local_only && 'A domain opens the cluster to the network, unless you have bound it to 127.0.0.1.'}
         </div>`,
     details: INTERRUPTION,
+  });
+}
+
+/**
+ * @param {API.Settings} settings
+ * @param {() => void} done
+ */
+function changeBind(settings, done) {
+  askForSettings({
+    title: 'Who can connect',
+    form: { bind: settings.bind },
+    changesOf: (f) => ({ bind: f.bind.trim() }),
+    done,
+    effect: 'Other machines reach the apps, the dashboard and the API at this address.',
+    body: (f, set) =>
+      html`<${Field}
+        f=${f}
+        s=${set}
+        name="bind"
+        label="Address"
+        hint="0.0.0.0 for all addresses, one of this machine's, or 127.0.0.1 to keep other machines out"
+        required
+      />`,
   });
 }
 

@@ -10,6 +10,7 @@ const states = {
   broken: { title: 'Broken', icon: 'CircleX', tone: 'bad' },
   warning: { title: 'Warnings', icon: 'TriangleAlert', tone: 'warn' },
   unknown: { title: "Couldn't be checked", icon: 'Info', tone: 'muted' },
+  note: { title: 'Good to know', icon: 'Info', tone: 'muted' },
   ok: { icon: 'CircleCheck', tone: 'ok' },
 };
 
@@ -65,12 +66,14 @@ function Losses({ losses }) {
 function Report({ findings, done }) {
   const inState = (state) => findings.filter((f) => f.state === state && !f.loss);
   const troubles = ['broken', 'warning', 'unknown'].filter((state) => inState(state).length > 0);
+  const notes = inState('note');
   const losses = findings.flatMap((f) => f.loss ?? []);
   return html`${!troubles.length && html`<${Empty} icon="CircleCheck" title="No problems found" />`}
     ${troubles.map(
       (state) => html`<${Section} title=${states[state].title}><${Findings} list=${inState(state)} done=${done} /><//>`,
     )}
     ${losses.length > 0 && html`<${Losses} losses=${losses} />`}
+    ${notes.length > 0 && html`<${Section} title=${states.note.title}><${Findings} list=${notes} done=${done} /><//>`}
     <details class="part passed">
       <summary>${count(inState('ok').length, 'check')} passed</summary>
       <${Findings} list=${inState('ok')} />

@@ -1,0 +1,7 @@
+//go:build !linux
+
+package netstack
+
+import "errors"
+
+func setFilter(int, Admission) error { return errors.ErrUnsupported }
