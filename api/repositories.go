@@ -18,7 +18,8 @@ type DeployUpload struct {
 	Compose bool   // the files are a Compose project
 	Reset   bool   // undo the settings that were made by hand
 
-	Checkout app.Checkout // of the directory
+	Checkout   app.Checkout // of the directory
+	IgnoredEnv []string     // the names of the variables in the directory's .env, if that is left out
 
 	Rehearse *bool // try the deploy on a fork first; nil: as the project's settings say
 

@@ -30,7 +30,7 @@ type Release struct {
 	Commit     string `json:"commit,omitempty"`     // the full hash
 	Subject    string `json:"subject,omitempty"`    // the first line of the commit's message
 
-	Checkout Checkout `json:"checkout,omitzero"` // of a release from a user's directory, or with an earlier release's code
+	Checkout Checkout `json:"checkout,omitzero"` // the commit of the code, if that is known
 
 	State     ReleaseState `json:"state"`
 	Error     string       `json:"error,omitempty"`     // why the deploy didn't succeed, with advice; may have several lines
@@ -106,6 +106,8 @@ type DeployRequest struct {
 	Files     map[string]string `json:"files" secret:"value"`               // contents by relative path, such as compose.yaml
 	Variables map[string]string `json:"variables,omitempty" secret:"value"` // become the project's if the deploy succeeds
 	Reset     bool              `json:"reset,omitempty"`                    // undo the settings that were made by hand
+
+	NewProject bool `json:"new_project,omitempty"` // refuse the deploy if the project has more than databases and variables
 }
 
 // A ReleaseOutput is a part of the output of a Release.

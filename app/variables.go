@@ -107,6 +107,8 @@ type VariablesChange struct {
 	NoDeploy bool              `json:"no_deploy,omitempty"`          // make no release: the next deploy uses the variables
 
 	Force bool `json:"force,omitempty"` // also add a variable that replaces the URL of a bound database
+
+	UnsetUsed bool `json:"unset_used,omitempty"` // also remove a variable that the project's files use without a default
 }
 
 // An EnvFile is the text of a file such as .env, which a user has pasted.

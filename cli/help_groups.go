@@ -103,12 +103,12 @@ var appOptions = []group{
 			"stop-before",
 	},
 	{title: "Security", names: "user group-add cap-add cap-drop apparmor sysctl privileged"},
-	{title: "General options", names: "dry-run no-wait timeout skip-unsupported leave-data output project quiet help"},
+	{title: "General options", names: "dry-run no-wait timeout skip-unsupported leave-data allow-upload output project quiet help"},
 }
 
 // applyOptions groups the options of apply.
 var applyOptions = []group{
-	{title: "Files", names: "file set prune reset rehearse skip-unsupported leave-data"},
+	{title: "Files", names: "file set prune reset rehearse skip-unsupported leave-data allow-upload"},
 	{title: "Git repositories", names: "git branch path interval env env-file unset-env token-file ca ssh-key host-key"},
 	{title: "General options", names: "dry-run yes force no-wait timeout output project quiet help"},
 }

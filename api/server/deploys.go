@@ -21,6 +21,9 @@ type Deploys interface {
 	StartFiles(user string, r app.DeployRequest) (app.Release, error)
 	PlanFiles(ctx context.Context, user string, r app.DeployRequest) (app.DeployPlan, error)
 
+	// CheckNew returns an ErrConflict if a project has apps other than databases, or is being deployed.
+	CheckNew(project string) error
+
 	History(project string) []app.Release // newest first; an empty project stands for all
 	Release(id string) (app.Release, bool)
 
@@ -89,17 +92,37 @@ func (s *server) showDeployOutput(c *gin.Context) (app.ReleaseOutput, error) {
 }
 
 func (s *server) startDeploy(c *gin.Context, r app.DeployRequest) (app.Release, error) {
-	if err := s.checkBindingsStay(r.Project, r.Variables); err != nil {
+	if err := s.checkDeployRequest(r); err != nil {
 		return app.Release{}, err
 	}
 	return s.cfg.Deploys.StartFiles(callerOf(c).Name, r)
 }
 
 func (s *server) planDeploy(c *gin.Context, r app.DeployRequest) (app.DeployPlan, error) {
-	if err := s.checkBindingsStay(r.Project, r.Variables); err != nil {
+	if err := s.checkDeployRequest(r); err != nil {
 		return app.DeployPlan{}, err
 	}
 	return s.cfg.Deploys.PlanFiles(c.Request.Context(), callerOf(c).Name, r)
+}
+
+func (s *server) checkDeployRequest(r app.DeployRequest) error {
+	if r.NewProject {
+		if err := s.checkNewProject(r.Project); err != nil {
+			return err
+		}
+	}
+	return s.checkBindingsStay(r.Project, r.Variables)
+}
+
+// checkNewProject returns an ErrConflict if a request that is meant to begin a project could replace something.
+func (s *server) checkNewProject(project string) error {
+	if err := (app.Project{Name: project}).Validate(); err != nil {
+		return err
+	}
+	if _, err := s.cfg.Repositories.Repository(project); err == nil {
+		return app.Conflict("the project %s already exists, and follows a repository: choose another name, or open that project", project)
+	}
+	return s.cfg.Deploys.CheckNew(project)
 }
 
 func (s *server) cancelDeploy(c *gin.Context) error {

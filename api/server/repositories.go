@@ -69,6 +69,11 @@ func (s *server) prepareRepository(c *gin.Context, r *app.Repository) error {
 	if err := r.Validate(); err != nil {
 		return err
 	}
+	if boolQuery(c, "new_project") {
+		if err := s.checkNewProject(r.Project); err != nil {
+			return err
+		}
+	}
 	return s.checkBindingsStay(r.Project, r.VariablesChange().Set)
 }
 

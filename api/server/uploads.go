@@ -1,10 +1,12 @@
 package server
 
 import (
+	"cmp"
 	"compress/gzip"
 	"context"
 	"io"
 	"net/http"
+	"strconv"
 	"strings"
 	"time"
 
@@ -27,11 +29,23 @@ func (s *server) uploadDeploy(c *gin.Context) (app.Release, error) {
 		r.Rehearse = new(boolQuery(c, "rehearse"))
 	}
 
-	r.Checkout = app.Checkout{Commit: c.Query("commit"), Subject: c.Query("subject"), Modified: boolQuery(c, "modified")}
+	commitTime, err := strconv.ParseInt(cmp.Or(c.Query("commit_time"), "0"), 10, 64)
+	if err != nil {
+		return app.Release{}, app.Invalid("invalid query parameter commit_time: give the seconds since 1970")
+	}
+	r.Checkout = app.Checkout{
+		Commit:     c.Query("commit"),
+		Subject:    c.Query("subject"),
+		Modified:   boolQuery(c, "modified"),
+		CommitTime: commitTime,
+		Origin:     c.Query("origin"),
+		Path:       c.Query("path"),
+	}
 	if err := r.Checkout.Validate(); err != nil {
 		return app.Release{}, err
 	}
 
+	r.IgnoredEnv = c.QueryArray("ignored_env")
 	r.Branch = c.Query("branch")
 	r.NoFiles = boolQuery(c, "no_files")
 	r.Images = map[string]string{}

@@ -31,6 +31,9 @@ const (
 	grantTimeout       = 30 * time.Second
 )
 
+// HasLocalCell reports whether the services have directories, and a cell of the cluster runs on the machine that has them.
+func (l Layout) HasLocalCell() bool { return l.local.cell != "" }
+
 // findLocalCell returns nil if no cell runs on this machine. The caller must close its connection.
 func findLocalCell(ctx context.Context, e *apply.Env) (*localCell, error) {
 	for start := time.Now(); ; time.Sleep(50 * time.Millisecond) {

@@ -57,7 +57,7 @@ func BuildServices(ctx context.Context, e *apply.Env, p source.ComposeProject, o
 	if err := source.ConfineByCluster(ctx, e, p.Reader()); err != nil {
 		return err
 	}
-	if err := checkBuilds(e, p, specs); err != nil {
+	if err := checkBuilds(e, p, specs, o.DryRun); err != nil {
 		return err
 	}
 
@@ -104,8 +104,8 @@ func withContexts(specs []manifest.Spec, project string) []manifest.Spec {
 	return specs
 }
 
-// checkBuilds refuses build sections that aren't supported, and names the files outside of the project that builds take along.
-func checkBuilds(e *apply.Env, p source.ComposeProject, specs []manifest.Spec) error {
+// checkBuilds refuses build sections that aren't supported, and asks about the files outside of the project that builds take along.
+func checkBuilds(e *apply.Env, p source.ComposeProject, specs []manifest.Spec, dryRun bool) error {
 	if refused := p.Files.UnsupportedInBuilds; len(refused) > 0 {
 		return &apply.Failure{Kind: apply.BadInput, Err: source.ErrUnsupported, Details: refused, Hint: "remove them from the file"}
 	}
@@ -114,12 +114,7 @@ func checkBuilds(e *apply.Env, p source.ComposeProject, specs []manifest.Spec) e
 	for _, s := range specs {
 		local = append(local, s.Build.LocalFiles(s.App.Name)...)
 	}
-
-	outside, err := manifest.Outside(p.Dir, local)
-	for _, f := range outside {
-		e.Progress.Warn("%s", f)
-	}
-	return err
+	return p.ConfirmUploads(e, local, dryRun)
 }
 
 // PullOptions configure PullServices.

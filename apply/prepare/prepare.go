@@ -53,6 +53,10 @@ func FilesWith(
 		return nil, err
 	}
 
+	if err := f.ConfirmUploads(e, layout.HasLocalCell(), o.Preview); err != nil {
+		return nil, err
+	}
+
 	first, err := plan.New(f, layout, state, o) // before anything changes
 	if err != nil {
 		return nil, err
@@ -65,6 +69,11 @@ func FilesWith(
 		return nil, apply.CannotRehearse("converting directories to volumes")
 	}
 
+	if !o.Preview && !o.DepsOnly {
+		if err := checkNotBehind(ctx, e, f, state); err != nil {
+			return nil, err
+		}
+	}
 	if !o.Preview {
 		if err := confirmDirectory(e, f, apply.LiveApps(state.Apps)); err != nil {
 			return nil, err
@@ -115,6 +124,9 @@ func Creation(ctx context.Context, e *apply.Env, f *source.Files, dryRun bool) (
 	}
 	layout, err := directories.Place(ctx, e, f, state, true)
 	if err != nil {
+		return nil, err
+	}
+	if err := f.ConfirmUploads(e, layout.HasLocalCell(), dryRun); err != nil {
 		return nil, err
 	}
 	if err := f.CheckVariables(nil, state); err != nil {
@@ -202,6 +214,26 @@ func confirmDirectory(e *apply.Env, f *source.Files, live map[string]app.App) er
 	}
 
 	return nil
+}
+
+// checkNotBehind refuses a checkout that lacks a commit which was deployed from elsewhere. Where the project was deployed from, an older
+// commit is how users of Compose go back.
+func checkNotBehind(ctx context.Context, e *apply.Env, f *source.Files, state apply.State) error {
+	project := f.Compose.Name
+	_, elsewhere := otherDirectory(f, apply.LiveApps(state.Apps))
+	if elsewhere == "" || e.Force || state.Project(project).Fork != nil {
+		return nil
+	}
+	checkout := f.Checkout(ctx)
+	if checkout.Commit == "" {
+		return nil
+	}
+
+	releases, err := e.Brain.Releases(ctx)
+	if err != nil {
+		return fmt.Errorf("list the releases: %w", err)
+	}
+	return source.HistoryIn(ctx, filepath.Dir(f.Paths()[0])).CheckNotBehind(checkout, app.DeployedCode(releases, project, f.Set))
 }
 
 // describeOrigin puts the AppliedFrom of another deploy into words. Deploys on the brain record their trigger and a path in

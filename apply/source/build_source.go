@@ -224,7 +224,8 @@ func (s *BuildContext) Ignores(name string) (ignored, hasExceptions bool) {
 	return ignored, s.ignore.Exclusions()
 }
 
-// OpenForUpload is OpenBuildContext for a directory with additional contexts. It warns of what Git has left in place of content.
+// OpenForUpload is OpenBuildContext for a directory with additional contexts. What Git has left in place of content is refused
+// in a deploy on the brain. The user's own build only gets a warning, because Docker would build the same files.
 func OpenForUpload(e *apply.Env, reader *safefs.Reader, dir string, b app.Build, contexts []string) (*BuildContext, error) {
 	src, err := OpenBuildContext(reader, dir, b)
 	for i := 0; i < len(contexts) && err == nil; i++ {
@@ -236,7 +237,11 @@ func OpenForUpload(e *apply.Env, reader *safefs.Reader, dir string, b app.Build,
 	}
 
 	for _, s := range append([]*BuildContext{src}, src.contexts...) {
-		warnOfPlaceholders(e, reader, s.Dir, s.include)
+		if !e.Unattended {
+			warnOfPlaceholders(e, reader, s.Dir, s.include)
+		} else if err := s.checkComplete(b); err != nil {
+			return nil, err
+		}
 	}
 	return src, nil
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -33,18 +34,11 @@ func CheckoutOf(ctx context.Context, dir string) app.Checkout {
 	ctx, cancel := context.WithTimeout(ctx, checkoutTimeout)
 	defer cancel()
 
-	env := append(os.Environ(), "GIT_NO_LAZY_FETCH=1", "GIT_ALLOW_PROTOCOL=", "GIT_OPTIONAL_LOCKS=0")
-	git := func(args ...string) (string, error) {
-		cmd := exec.CommandContext(ctx, "git", append([]string{"-c", "core.fsmonitor=", "-c", "core.fileMode=false"}, args...)...)
-		cmd.Dir = dir
-		cmd.Env = env
-		out, err := cmd.Output()
-		return strings.TrimSpace(string(out)), err
-	}
-
-	found, err := git("rev-parse", "--path-format=absolute", "--show-toplevel", "--git-path", "objects", "--git-path", "index", "HEAD")
+	git := gitIn(ctx, dir)
+	found, err := git("rev-parse", "--path-format=absolute", "--show-toplevel", "--git-path", "objects", "--git-path", "index",
+		"--show-prefix", "HEAD")
 	lines := strings.Split(found, "\n")
-	if err != nil || len(lines) != 4 {
+	if err != nil || len(lines) != 5 {
 		return app.Checkout{}
 	}
 
@@ -54,11 +48,12 @@ func CheckoutOf(ctx context.Context, dir string) app.Checkout {
 	}
 	defer os.RemoveAll(empty)
 
-	commit := lines[3]
+	commit := lines[4]
+	origin, _ := git("config", "--get", "remote.origin.url")
 	if _, err := git("--git-dir", empty, "init", "--bare", "--template="); err != nil {
 		return app.Checkout{}
 	}
-	env = append(env, "GIT_DIR="+empty, "GIT_WORK_TREE="+lines[0], "GIT_OBJECT_DIRECTORY="+lines[1], "GIT_INDEX_FILE="+lines[2])
+	git = gitIn(ctx, dir, "GIT_DIR="+empty, "GIT_WORK_TREE="+lines[0], "GIT_OBJECT_DIRECTORY="+lines[1], "GIT_INDEX_FILE="+lines[2])
 	if _, err := git("update-ref", "--no-deref", "HEAD", commit); err != nil {
 		return app.Checkout{}
 	}
@@ -72,5 +67,35 @@ func CheckoutOf(ctx context.Context, dir string) app.Checkout {
 
 	_, message, _ := strings.Cut(object, "\n\n")
 	subject, _, _ := strings.Cut(message, "\n")
-	return app.Checkout{Commit: commit, Subject: fmt.Sprintf("%.200s", subject), Modified: changes != ""}
+	c := app.Checkout{
+		Commit:   commit,
+		Subject:  fmt.Sprintf("%.200s", subject),
+		Modified: changes != "",
+		Origin:   repositoryName(origin),
+		Path:     strings.TrimSuffix(lines[3], "/"),
+	}
+	timestamp, _ := gitIn(ctx, dir)("rev-list", "--no-walk", "--timestamp", commit)
+	_, _ = fmt.Sscan(timestamp, &c.CommitTime)
+	return c
+}
+
+// gitIn returns a function that runs Git in a directory, with more variables, and keeps it from fetching and from starting a monitor.
+func gitIn(ctx context.Context, dir string, env ...string) History {
+	return func(args ...string) (string, error) {
+		ctx, cancel := context.WithTimeout(ctx, checkoutTimeout)
+		defer cancel()
+
+		cmd := exec.CommandContext(ctx, "git", append([]string{"-c", "core.fsmonitor=", "-c", "core.fileMode=false"}, args...)...)
+		cmd.Dir = dir
+		cmd.Env = slices.Concat(os.Environ(), []string{"GIT_NO_LAZY_FETCH=1", "GIT_ALLOW_PROTOCOL=", "GIT_OPTIONAL_LOCKS=0"}, env)
+		out, err := cmd.Output()
+		return strings.TrimSpace(string(out)), err
+	}
+}
+
+// repositoryName returns the part of a remote's URL that is the same over HTTPS and SSH, and has no credentials.
+func repositoryName(url string) string {
+	url, _, _ = strings.Cut(url, "?")
+	url = strings.TrimRight(strings.TrimSuffix(strings.TrimRight(url, `/\.`), ".git"), `/\`)
+	return strings.ToLower(url[strings.LastIndexAny(url, `/\:@`)+1:])
 }

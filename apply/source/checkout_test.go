@@ -11,9 +11,27 @@ import (
 	"lattice/test/needs"
 )
 
+func TestRepositoryName(t *testing.T) {
+	for url, want := range map[string]string{
+		"":                                       "",
+		"https://example.com/team/Shop.git":      "shop",
+		"https://ci:hush@example.com/team/shop/": "shop",
+		"https://example.com/shop?token=hush":    "shop",
+		"https://ci:hush@example.com":            "example.com",
+		"git@example.com:shop.git":               "shop",
+		"/srv/shop/.":                            "shop",
+		"/srv/shop/.git":                         "shop",
+		`C:\src\shop`:                            "shop",
+	} {
+		if got := repositoryName(url); got != want {
+			t.Errorf("%q: got %q, want %q", url, got, want)
+		}
+	}
+}
+
 func TestCheckoutOf(t *testing.T) {
 	needs.Programs(t, "git")
-	const setUp = `git init -q origin; cd origin; git config user.name Ann; git config user.email ann@example.com
+	const setUp = `export GIT_COMMITTER_DATE="1700000000 +0100"; git init -q origin; cd origin; git config user.name Ann; git config user.email ann@example.com
 		mkdir web; echo 1 >web/page; echo 1 >notes; git add .; git commit -qm Start
 		git commit -q --allow-empty -m 'Add a cart' -m 'More about it.'; git rev-parse HEAD`
 	const trap = `echo '* filter=trap' >.gitattributes; git config filter.trap.clean "touch $PWD/../trapped; cat"
@@ -47,7 +65,9 @@ func TestCheckoutOf(t *testing.T) {
 
 			var want app.Checkout
 			if tt.isKnown {
-				want = app.Checkout{Commit: strings.TrimSpace(string(hash)), Subject: "Add a cart", Modified: tt.isModified}
+				want = app.Checkout{Commit: strings.TrimSpace(string(hash)), Subject: "Add a cart", Modified: tt.isModified, CommitTime: 1700000000}
+				want.Path = map[string]string{"origin/web": "web"}[tt.dir]
+				want.Origin = map[string]string{"shallow": "origin"}[tt.dir]
 			}
 			if got := CheckoutOf(t.Context(), filepath.Join(top, tt.dir)); got != want || got.Validate() != nil {
 				t.Errorf("got %#v, want %#v", got, want)

@@ -53,6 +53,8 @@ type ComposeProject struct {
 
 	reader *safefs.Reader // that has read Files
 	target string         // see Source.target
+
+	consent Consent
 }
 
 // Has reports whether the files define an app or task in their active profiles. Without files, Has reports whether the
@@ -126,7 +128,7 @@ func (src *Source) openFiles(ctx context.Context) (ComposeProject, error) {
 	if name == app.DefaultProject {
 		keepVolumes(p.Specs, p.Name)
 	}
-	return ComposeProject{Name: name, Dir: dir, Files: &p, reader: src.reader, target: src.target()}, nil
+	return ComposeProject{Name: name, Dir: dir, Files: &p, reader: src.reader, target: src.target(), consent: src.Consent}, nil
 }
 
 // LoadConfig reads the Compose project of src for 'compose config'.

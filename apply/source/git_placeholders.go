@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"lattice/app"
 	"lattice/apply"
 	"lattice/apply/localpath"
 	"lattice/internal/safefs"
@@ -33,6 +34,24 @@ func warnOfSubmodules(e *apply.Env, path string, include fileFilter) {
 	if names := emptySubmodules(path, include); len(names) > 0 {
 		e.Progress.Warn("these Git submodules are empty: %s; if the app needs them, "+
 			"deploy from your machine after 'git submodule update --init --recursive', or commit their files", someNames(names))
+	}
+}
+
+// checkComplete returns a Failure if the build b would get what Git leaves in place of content that it hasn't fetched.
+func (s *BuildContext) checkComplete(b app.Build) error {
+	names := append(emptySubmodules(s.Dir, s.include), lfsPointers(s.reader, s.Dir, s.include)...)
+	if len(names) == 0 {
+		return nil
+	}
+
+	ignoreFile := ".dockerignore"
+	if b.Builder != "" {
+		ignoreFile = ".cfignore"
+	}
+	return &apply.Failure{
+		Kind: apply.BadInput,
+		Err:  fmt.Errorf("the build lacks the content of these Git submodules or LFS files: %s", someNames(names)),
+		Hint: "fetch them on your machine and run 'ltc deploy' there, or list them in " + ignoreFile + " if the app doesn't need them",
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"lattice/app"
+	"lattice/apply"
 	"lattice/internal/safefs"
 )
 
@@ -31,6 +32,13 @@ func TestGitPlaceholders(t *testing.T) {
 	build, err := OpenBuildContext(reader, filepath.Join(dir, "web"), app.Build{})
 	if err != nil {
 		t.Fatal(err)
+	}
+
+	for isOnBrain, want := range map[bool]string{false: "<nil>", true: `"web/theme", "web/logo.png"`} {
+		e := &apply.Env{Progress: apply.Silent{}, Unattended: isOnBrain}
+		if _, err := OpenForUpload(e, reader, build.Dir, app.Build{}, nil); !strings.HasSuffix(fmt.Sprint(err), want) {
+			t.Errorf("on the brain %t: got %v, want %s", isOnBrain, err, want)
+		}
 	}
 
 	for _, c := range []struct {

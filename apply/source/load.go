@@ -82,6 +82,9 @@ type Source struct {
 	// which prepare.Files then returns.
 	Variables func(ctx context.Context, project string) (app.ProjectVariables, error)
 
+	Consent Consent // to uploading files from outside the project
+	Blanks  Blanks  // only for a Repository
+
 	reader *safefs.Reader // opens all files; see confine
 	stored *storedLoad    // set by LoadStored
 }
@@ -102,6 +105,7 @@ type Files struct {
 	External    []externalMount
 	unsupported []string
 	localPaths  []string // of all files and directories that the apps need
+	outside     []outsideFiles
 	Uploads     Uploads
 	Deferred    map[string]app.App // by name: the apps with binds as they were described, until directories.Place has run
 	paths       []string           // the absolute paths of the app files and Compose files, in order
@@ -337,7 +341,7 @@ func (d *Files) addProject(ctx context.Context, dir string, files []compose.File
 
 	d.keepProject(full, files, p)
 	project := cmp.Or(d.Source.Project, p.Name)
-	d.Compose = ComposeProject{Name: project, Dir: full, Files: &p, reader: d.Source.reader}
+	d.Compose = ComposeProject{Name: project, Dir: full, Files: &p, reader: d.Source.reader, consent: d.Source.Consent}
 	if len(d.Specs) == 0 && p.Name != "" {
 		d.Set = p.Name
 	}
@@ -379,8 +383,7 @@ func sourceFiles(files ...compose.File) (all []manifest.LocalFile) {
 	return all
 }
 
-// addSpecs adds apps whose files are in dir, after warning about any file outside dir that the apps need or that local
-// lists. A user who applies somebody else's project must notice if the project uploads ~/.ssh.
+// addSpecs adds apps whose files are in dir. local lists the files that they need besides their own.
 func (d *Files) addSpecs(specs []manifest.Spec, dir string, local []manifest.LocalFile) error {
 	if d.Source.stored != nil {
 		return d.addStoredSpecs(specs, dir)
@@ -400,22 +403,17 @@ func (d *Files) addSpecs(specs []manifest.Spec, dir string, local []manifest.Loc
 		}
 	}
 
-	outside, err := manifest.Outside(dir, local)
-	if err != nil {
-		return apply.Fail(apply.BadFile, err)
-	}
-
-	for _, f := range outside {
-		if d.Source.Repository == "" && f.Path != "/etc/localtime" && f.Path != "/etc/timezone" { // many files mount these two
-			d.Warnings = append(d.Warnings, f.String())
-		}
+	if err := d.noteOutside(dir, local); err != nil {
+		return err
 	}
 
 	for i := range specs {
 		if len(specs[i].Binds) > 0 {
-			if d.Deferred[specs[i].App.Name], err = deferBinds(&specs[i]); err != nil {
+			described, err := deferBinds(&specs[i])
+			if err != nil {
 				return err
 			}
+			d.Deferred[specs[i].App.Name] = described
 		}
 		if err := d.Uploads.Pack(&specs[i].App, dir); err != nil {
 			return fmt.Errorf("%s: %w", specs[i].App.Name, err)

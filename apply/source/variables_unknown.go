@@ -30,6 +30,9 @@ func (f *Files) CheckVariables(updates []AppUpdate, state apply.State) error {
 		if err := v.checkUnknown(updates); err != nil {
 			return err
 		}
+		if err := f.checkBlanks(v, state); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -102,6 +105,9 @@ func (s AppUpdate) replaces(x setting, changes []app.Change) bool {
 	return slices.ContainsFunc(changes, isSetting) && slices.ContainsFunc(appdiff.Diff(app.App{}, s.Have), isSetting)
 }
 
+// probeValues has a value of each type that a setting can have.
+var probeValues = []string{"4321", "true", "false", "43s", "43m", "/probe", "192.0.2.1", "always", "no"}
+
 // effectsOf returns the settings that depend on a variable. The loader doesn't say where a value ends up, so the
 // variable is given values of several types until one makes a difference.
 func (v loadedVariables) effectsOf(name string) (effects []setting) {
@@ -110,7 +116,7 @@ func (v loadedVariables) effectsOf(name string) (effects []setting) {
 		return nil
 	}
 
-	for _, value := range []string{"4321", "true", "false", "43s", "43m", "/probe", "192.0.2.1", "always", "no"} {
+	for _, value := range probeValues {
 		if probed, err := v.load(map[string]string{name: value}); err == nil {
 			effects = v.differences(base, probed)
 		}

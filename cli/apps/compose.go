@@ -58,6 +58,7 @@ command, -f means --file, and -p or --project-name means --project.`,
 	fl.StringVar((*string)(&c.files.Directories), "directories", "",
 		"`MODE` for what services mount from the project's directory: mount, copy, volume or auto (default: $LATTICE_DIRECTORIES, or auto)")
 	fl.BoolVar(&c.files.SkipUnsupported, "skip-unsupported", false, "ignore parts of the files that aren't supported")
+	c.files.registerAllowUpload(fl)
 	fl.BoolVar(&c.dryRun, "dry-run", false, "change nothing")
 	fl.BoolVar(&c.allResources, "all-resources", false, "let 'config' include volumes and networks that no service uses")
 	fl.StringVar(&c.ansi, "ansi", "auto", "`WHEN` to print colours: never, always or auto")

@@ -32,8 +32,9 @@ func newDeploy(st *cmdutil.Streams) *cobra.Command {
 Dockerfile, or source code for buildpacks. Files that .gitignore lists aren't uploaded. If the deploy fails, the
 previous version keeps running. Apps that the files no longer describe are removed, but never their volumes.
 
-The name and the project are the same as at the last deploy, or as in the Git remote called lattice. The first
-time, the app or Compose project is named after the directory.
+The name and the project are the same as at the last deploy, or as in the Git remote called lattice. Otherwise the
+directory replaces the project's source, or gives a first one its name. A checkout that lacks the deployed commit
+is refused.
 
 Passwords don't belong in the directory: set them with 'env set'. To mount local directories or
 devices, use 'compose up' instead.`,
@@ -48,7 +49,7 @@ devices, use 'compose up' instead.`,
 	fl.BoolVar(&d.reset, "reset", false, resetHelp)
 	rehearseFlag(cmd, &d.rehearse)
 	fl.BoolVar(&d.noWait, "no-wait", false, "return once the files are uploaded")
-	fl.BoolVar(&d.yes, "force", false, "don't ask before replacing apps that didn't come from this directory")
+	fl.BoolVar(&d.yes, "force", false, "replace newer commits and apps from other directories, and use defaults for what an ignored .env has")
 	cmdutil.AdviseOnFlags(cmd, "image i", "'ltc create APP IMAGE' runs an image, and 'ltc update APP --image IMAGE' changes it")
 	cmdutil.AdviseOnFlags(cmd, "f file", "'ltc apply -f FILE' deploys a file")
 	cmdutil.AdviseOnFlags(cmd, "e env", "'ltc env set NAME=VALUE' sets a project's variables")
@@ -79,18 +80,21 @@ func (d *deployCmd) run(ctx context.Context, dir string) error {
 	}
 
 	upload := api.DeployUpload{Compose: source.ComposeFilesIn(tree.Dir) != nil, Reset: d.reset, Rehearse: d.rehearse}
-	if upload.Name, err = d.chooseTarget(ctx, tree, upload.Compose); err != nil {
+	upload.Checkout = source.CheckoutOf(ctx, tree.Dir)
+	if upload.Name, err = d.confirmTarget(ctx, tree, upload); err != nil {
 		return err
 	}
+	if !d.yes {
+		upload.IgnoredEnv = tree.IgnoredEnv()
+	}
 
-	upload.Checkout = source.CheckoutOf(ctx, tree.Dir)
 	release, err := d.upload(ctx, tree, upload)
 	if err != nil {
 		return err
 	}
 	d.st.Info("Deploying %s to the project %s, as release %d.", release.Name, release.Project, release.Number)
 	d.remember(tree.Dir, path.Base(upload.Name), release.Project) // in a fork, the release may have another name
-	if _, err := os.Stat(filepath.Join(tree.Dir, ".env")); err == nil && tree.Ignores(".env") {
+	if _, err := os.Stat(filepath.Join(tree.Dir, ".env")); err == nil && tree.Ignores(".env") && !upload.Compose {
 		d.st.Info("note: .gitignore keeps .env out of the upload; '%s env import --project %s .env' stores its variables",
 			d.st.Program, release.Project)
 	}
@@ -170,8 +174,8 @@ func FindDirectory(st *cmdutil.Streams) source.Directory {
 	return source.FindDirectory(src, target.Deployed)
 }
 
-// chooseTarget returns api.DeployUpload.Name.
-func (d *deployCmd) chooseTarget(ctx context.Context, tree *source.WorkTree, compose bool) (string, error) {
+// suggest returns where the options, earlier deploys and the directory's name would send it.
+func (d *deployCmd) suggest(ctx context.Context, tree *source.WorkTree, compose bool) (none source.Destination, _ error) {
 	name, project := knownName(tree)
 	if given, inProject, _ := strings.Cut(d.name, "."); given != "" && (given != name || inProject != "") {
 		name, project = given, inProject
@@ -179,7 +183,7 @@ func (d *deployCmd) chooseTarget(ctx context.Context, tree *source.WorkTree, com
 	chosen := cmp.Or(d.st.Project, os.Getenv("LATTICE_PROJECT"))
 	isAmbiguous := chosen == "" && !strings.Contains(d.name, ".") && project != "" && project != name
 	if current := d.st.CurrentProject(); isAmbiguous && current != "" && current != project {
-		return "", &cmdutil.Failure{
+		return none, &cmdutil.Failure{
 			Code: cmdutil.ExitSyntax,
 			Err:  fmt.Errorf("this directory was deployed to the project %s, but your project is now %s", project, current),
 			Hint: fmt.Sprintf("add --project %s or --project %s", project, current),
@@ -190,12 +194,12 @@ func (d *deployCmd) chooseTarget(ctx context.Context, tree *source.WorkTree, com
 	isGuess := name == ""
 	name = cmp.Or(name, defaultName(d.st, tree.Dir))
 	if !app.IsProjectName(name) {
-		return "", cmdutil.Fail(cmdutil.ExitSyntax, fmt.Errorf("%q can't be the name of an app or project: choose one with --name", name))
+		return none, cmdutil.Fail(cmdutil.ExitSyntax, fmt.Errorf("%q can't be the name of an app or project: choose one with --name", name))
 	}
 
 	who, err := d.brain.Session(ctx)
 	if err != nil {
-		return "", err
+		return none, err
 	}
 
 	// As with 'apply', a Compose file gets a project of its own, if the user can have that.
@@ -206,29 +210,59 @@ func (d *deployCmd) chooseTarget(ctx context.Context, tree *source.WorkTree, com
 	if project == "" && len(who.Projects) == 1 {
 		project = who.Projects[0]
 	}
-	if isGuess && !d.yes {
-		if err := d.confirmName(ctx, tree.Dir, name, project); err != nil {
-			return "", err
-		}
+	return source.Destination{Project: project, Name: name, IsCertain: !isGuess}, nil
+}
+
+func candidateOf(ctx context.Context, tree *source.WorkTree, checkout app.Checkout) source.Candidate {
+	return source.Candidate{Dir: tree.Dir, Checkout: checkout, History: source.HistoryIn(ctx, tree.Dir), IsFromCI: !cmdutil.HasSavedTarget()}
+}
+
+// chooseTarget is confirmTarget for a directory that only goes to a fork, where a wrong guess does no harm.
+func (d *deployCmd) chooseTarget(ctx context.Context, tree *source.WorkTree, compose bool) (string, error) {
+	to, err := d.suggest(ctx, tree, compose)
+	if err != nil {
+		return "", err
 	}
-	return strings.TrimPrefix(project+"/"+name, "/"), nil
+	cluster, err := source.ReadDeployed(ctx, d.brain)
+	if err != nil {
+		return "", err
+	}
+
+	if known, err := cluster.Choose(candidateOf(ctx, tree, source.CheckoutOf(ctx, tree.Dir)), to); err == nil {
+		to = known
+	}
+	return to.String(), nil
+}
+
+// confirmTarget returns api.DeployUpload.Name, unless the directory would replace something that it may not be meant for.
+func (d *deployCmd) confirmTarget(ctx context.Context, tree *source.WorkTree, upload api.DeployUpload) (string, error) {
+	to, err := d.suggest(ctx, tree, upload.Compose)
+	if err != nil {
+		return "", err
+	}
+	cluster, err := source.ReadDeployed(ctx, d.brain)
+	if err != nil {
+		return "", err
+	}
+
+	candidate := candidateOf(ctx, tree, upload.Checkout)
+	if to, err = cluster.Choose(candidate, to); err != nil || d.yes {
+		return to.String(), err
+	}
+	if err := cluster.CheckNotBehind(candidate, to); err != nil || to.IsCertain {
+		return to.String(), err
+	}
+	return to.String(), d.confirmName(cluster.Apps, tree.Dir, to.Name, to.Project)
 }
 
 // confirmName asks before a directory replaces apps that merely have its name. project may be "".
-func (d *deployCmd) confirmName(ctx context.Context, dir, name, project string) error {
-	apps, err := d.brain.Apps(ctx)
-	if err != nil {
-		return err
-	}
-
-	remembers := cmdutil.HasSavedTarget()
+func (d *deployCmd) confirmName(apps []app.Status, dir, name, project string) error {
 	var replaced []string
 	for _, s := range apps {
 		short, in := app.SplitName(s.App.Name)
 		isTarget := in == project || (project == "" && (in == name || in == app.DefaultProject))
 		isAffected := short == name || s.App.ApplySet == name || (in == name && !s.App.IsDatabase())
-		isFromCI := !remembers && strings.HasPrefix(s.App.AppliedFrom, string(app.TriggerPush)+":") && s.App.ApplySet == name
-		if isTarget && isAffected && !isFromCI && !strings.HasSuffix(s.App.AppliedFrom, ":"+dir) {
+		if isTarget && isAffected && !strings.HasSuffix(s.App.AppliedFrom, ":"+dir) {
 			replaced = append(replaced, s.App.Name)
 		}
 	}

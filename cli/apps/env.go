@@ -81,9 +81,10 @@ A new variable that would replace the URL of a bound database, such as DATABASE_
 
 func newEnvUnset(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "unset NAME…",
-		Short:   "Remove variables, and deploy the project without them",
-		Long:    "Remove variables, and deploy the project without them. Values that are remembered from 'compose up' are removed, too.",
+		Use:   "unset NAME…",
+		Short: "Remove variables, and deploy the project without them",
+		Long: `Remove variables, and deploy the project without them. Values that are remembered from 'compose up' are removed, too.
+A variable that the project's files use without a default needs --force.`,
 		Example: st.Program + " env unset --project shop LOG_LEVEL",
 		Args:    cmdutil.RangeArgs(1, -1, "at least one NAME"),
 	}

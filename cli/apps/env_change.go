@@ -28,9 +28,11 @@ type envChange struct {
 func changesVariables(st *cmdutil.Streams, cmd *cobra.Command, parse func([]string) (app.VariablesChange, error)) *cobra.Command {
 	var noDeploy, force bool
 	cmd.Flags().BoolVar(&noDeploy, "no-deploy", false, "only store the change, for the next deploy")
-	if cmd.Name() != "unset" {
-		cmd.Flags().BoolVar(&force, "force", false, "also set variables that replace the URL of a bound database")
+	forceHelp := "also set variables that replace the URL of a bound database"
+	if cmd.Name() == "unset" {
+		forceHelp = "also remove variables that the project's files use without a default"
 	}
+	cmd.Flags().BoolVar(&force, "force", false, forceHelp)
 
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
 		e := envChange{st: st, brain: c}
@@ -43,6 +45,7 @@ func changesVariables(st *cmdutil.Streams, cmd *cobra.Command, parse func([]stri
 
 		e.change.NoDeploy = noDeploy
 		e.change.Force = force
+		e.change.UnsetUsed = force && len(e.change.Unset) > 0
 		return e.run(ctx, cmd.Name() == "import" && !force)
 	})
 	return cmd

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"lattice/api/client"
 	"lattice/app"
@@ -36,6 +37,11 @@ func (f *fileFlags) register(cmd *cobra.Command) {
 		"read apps from `FILE`, a directory, or a Compose file; - is standard input; may be repeated")
 	cmd.Flags().BoolVar(&f.SkipUnsupported, "skip-unsupported", false, "ignore parts of a Compose file that aren't supported")
 	f.registerLeaveData(cmd)
+	f.registerAllowUpload(cmd.Flags())
+}
+
+func (f *fileFlags) registerAllowUpload(fl *pflag.FlagSet) {
+	fl.StringArrayVar(&f.Consent.Allowed, "allow-upload", nil, "don't ask before uploading `PATH` from outside the project; may be repeated")
 }
 
 func (f *fileFlags) registerLeaveData(cmd *cobra.Command) {
@@ -72,7 +78,35 @@ func (f *fileFlags) source(st *cmdutil.Streams) source.Source {
 	src.Directories = cmp.Or(src.Directories, source.DirectoryMode(src.Env["LATTICE_DIRECTORIES"]), source.AutoDirectories)
 	src.Written = writtenDirectories
 	src.Variables = f.projectVariables
+	src.Consent.Remembered = rememberedUploads
+	if st.CanPrompt() {
+		src.Consent.Ask = func(dir, question string, paths []string) bool { return askAboutUploads(st, dir, question, paths) }
+	}
 	return src
+}
+
+// rememberedUploads is source.Consent.Remembered.
+func rememberedUploads(dir string) []string {
+	target, _ := cmdutil.CurrentTarget()
+	return target.Uploads[dir]
+}
+
+// askAboutUploads is source.Consent.Ask.
+func askAboutUploads(st *cmdutil.Streams, dir, question string, paths []string) bool {
+	if !st.Confirm(question) {
+		return false
+	}
+
+	err := cmdutil.ChangeSavedTarget(func(t *cmdutil.Target) {
+		if t.Uploads == nil {
+			t.Uploads = map[string][]string{}
+		}
+		t.Uploads[dir] = append(t.Uploads[dir], paths...)
+	})
+	if err != nil {
+		st.Warn("can't remember that for the next deploy: %v", err)
+	}
+	return true
 }
 
 // projectVariables is source.Source.Variables.

@@ -38,6 +38,8 @@ type Target struct {
 
 	Approved map[string]map[string]string `json:"approved,omitempty"` // the last fork.LocalEnv.Foreign that 'ltc dev' has used, by app
 
+	Uploads map[string][]string `json:"uploads,omitempty"` // the paths outside a project that the user lets it upload, by its directory
+
 	StartCommand string `json:"start_command,omitempty"` // the shell command that starts the brain, if that is on this machine
 
 	SudoDigest string `json:"sudo_digest,omitempty"` // identifies the token that package sudouser saved; empty: the user made the target
@@ -121,6 +123,7 @@ func SaveTarget(name string, t Target) error {
 		t.Project = old.Project
 		t.Deployed = old.Deployed
 		t.Approved = old.Approved
+		t.Uploads = old.Uploads
 		t.StartCommand = cmp.Or(t.StartCommand, old.StartCommand)
 	}
 	ts.Current = name

@@ -19,6 +19,7 @@ func add(targets map[string]cmdutil.Target, t cmdutil.Target) string {
 		t.Project = old.Project
 		t.Deployed = old.Deployed
 		t.Approved = old.Approved
+		t.Uploads = old.Uploads
 		t.StartCommand = cmp.Or(t.StartCommand, old.StartCommand)
 	}
 

@@ -182,6 +182,7 @@ func (h *head) Write(p []byte) (int, error) {
 type Commit struct {
 	ID       string
 	Subject  string   // the first line of the message: at most 200 characters, all printable
+	Time     int64    // when it was committed, in seconds since 1970; 0 if the commit doesn't say
 	Warnings []string // about files that an Archive lacks, if the Archive itself doesn't show that
 }
 
@@ -199,9 +200,14 @@ func (r Repo) Commit(ctx context.Context, rev string) (Commit, error) {
 		return Commit{}, fmt.Errorf("%.100q is not a commit in this repository", rev)
 	}
 
-	_, message, _ := strings.Cut(object, "\n\n")
+	headers, message, _ := strings.Cut(object, "\n\n")
 	subject, _, _ := strings.Cut(strings.TrimSpace(message), "\n")
 	c := Commit{ID: fields[0], Subject: fmt.Sprintf("%.200s", printable.Line(subject))}
+	for line := range strings.Lines(headers) {
+		if strings.HasPrefix(line, "committer ") {
+			_, _ = fmt.Sscan(line[strings.LastIndex(line, ">")+1:], &c.Time)
+		}
+	}
 	if path := r.undeclaredSubmodule(ctx, c.ID); path != "" {
 		c.Warnings = append(c.Warnings, fmt.Sprintf("%.200q is empty, because it was committed as a link to another Git repository: "+
 			"if the app needs its files, commit them instead", path))

@@ -86,6 +86,9 @@ func (s *Set) prepare(ctx context.Context, who app.Principal, r app.TemplateRequ
 	request.Subject = subjectOf(details)
 	request.UserID = who.ID
 
+	// A template has a value for each variable that it needs, so the others are its optional settings.
+	request.Blanks.AreMeant = true
+
 	plan, err := s.cfg.Deploys.Plan(ctx, request)
 	if err == nil && plan.Error != "" {
 		reason := strings.TrimSuffix(plan.Error, deploys.DirectoryAdvice) // that advice is for projects that already run

@@ -3,6 +3,7 @@ package deploys
 import (
 	"cmp"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -53,9 +54,11 @@ func newDeploy(req Request) app.Release {
 	}
 }
 
-// printableCheckout returns what a client has reported, with a subject that is short and safe to print.
+// printableCheckout returns what a client has reported, with texts that are short and safe to print.
 func printableCheckout(c app.Checkout) app.Checkout {
 	c.Subject = excerpt(printable.Line(c.Subject), maxSubjectBytes)
+	c.Origin = excerpt(printable.Line(c.Origin), maxSubjectBytes)
+	c.Path = excerpt(printable.Line(c.Path), maxSubjectBytes)
 	return c
 }
 
@@ -82,4 +85,41 @@ func (r *Runner) describe(req Request) (app.Release, error) {
 		return d, err
 	}
 	return d, fork.CheckReserved(r.project(d.Project))
+}
+
+// CheckNew implements server.Deploys.
+func (r *Runner) CheckNew(project string) error {
+	if slices.ContainsFunc(r.Releases(project), func(d app.Release) bool { return !d.Ended() }) {
+		return app.Conflict("the project %s already exists, and is being deployed: choose another name, or open that project", project)
+	}
+	return r.checkNoApps(project)
+}
+
+// checkNoApps lets databases pass, because people create them before the first deploy.
+func (r *Runner) checkNoApps(project string) error {
+	for _, a := range r.appsOf(project) {
+		if a.Image != "" && !a.IsDatabase() {
+			return app.Conflict("the project %s already exists, with the app %s: choose another name, or open that project", project, a.Name)
+		}
+	}
+	return nil
+}
+
+// checkNotOvertaken returns an ErrConflict if another release has succeeded while d was waiting for its turn, and d must not replace it.
+// Whoever sent d couldn't check that release.
+func (r *Runner) checkNotOvertaken(req Request, d app.Release) error {
+	if req.NewProject {
+		return r.checkNoApps(d.Project)
+	}
+
+	isUpload := d.Trigger == app.TriggerPush && d.Commit == ""
+	if !isUpload || r.project(d.Project).Fork != nil {
+		return nil
+	}
+	deployed := app.DeployedCode(r.Releases(d.Project), d.Project, d.Name)
+	if deployed.EndedAt.After(d.CreatedAt) && d.Checkout.IsBehind(deployed.CodeCommit(), app.LineageUnknown) {
+		return app.Conflict("release %d has deployed the newer commit %s meanwhile: run 'git pull', and deploy again",
+			deployed.Number, app.ShortCommit(deployed.CodeCommit().Commit))
+	}
+	return nil
 }

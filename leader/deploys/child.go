@@ -331,6 +331,7 @@ func (c *child) prepare(ctx context.Context) (*plan.Deployment, error) {
 		CurrentProject: d.Project,
 		Set:            d.Name,
 		Host:           string(d.Trigger),
+		Blanks:         c.Blanks,
 	}
 
 	switch info, err := os.Stat(dir); {

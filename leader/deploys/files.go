@@ -67,6 +67,8 @@ func RequestFor(user string, r app.DeployRequest) (Request, error) {
 		Tar:       write,
 		Variables: app.VariablesChange{Set: r.Variables},
 		Reset:     r.Reset,
+
+		NewProject: r.NewProject,
 	}, nil
 }
 

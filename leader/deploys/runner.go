@@ -68,6 +68,9 @@ type Request struct {
 
 	Warnings []string // about the files, for the output
 
+	Blanks     source.Blanks
+	NewProject bool // see app.DeployRequest
+
 	// Tar writes the files as a tar stream. Tar is called when the deploy's turn comes, and must return soon after ctx
 	// has ended.
 	Tar  func(ctx context.Context, w io.Writer) error
@@ -295,6 +298,9 @@ func (r *Runner) awaitSource(ctx context.Context, req Request, l *runningRelease
 		return nil, err
 	}
 	if err := r.checkEdit(req); err != nil {
+		return nil, err
+	}
+	if err := r.checkNotOvertaken(req, l.record().Release); err != nil {
 		return nil, err
 	}
 	return r.sourceFor(l.record().Release)

@@ -24,6 +24,7 @@ import (
 
 	"lattice/api/server"
 	"lattice/app"
+	"lattice/apply/source"
 	"lattice/internal/diskspace"
 	"lattice/internal/oomscore"
 	"lattice/internal/safefs"
@@ -56,6 +57,7 @@ type job struct {
 	Reset          bool
 	Rehearse       *bool
 	Hold           hold
+	Blanks         source.Blanks
 }
 
 // A result is the child's final report.
@@ -135,6 +137,7 @@ func (r *Runner) runChild(ctx context.Context, d app.Release, req Request, out i
 		Rehearse:     req.Rehearse,
 		Preview:      preview,
 		Hold:         r.holdFor(d, req),
+		Blanks:       req.Blanks,
 	}
 	err = runProcess(ctx, root, j, files, out)
 	cause := context.Cause(ctx)

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"lattice/api"
@@ -12,6 +13,7 @@ import (
 	"lattice/app/fork"
 	"lattice/app/human"
 	"lattice/apply/compose"
+	"lattice/apply/source"
 )
 
 const variablesKind = "variables"
@@ -128,6 +130,9 @@ func (r *Runner) CheckVariables(who app.Principal, project string, change app.Va
 	if err := checkRemovals(who, project, next); err != nil && len(change.Unset) > 0 {
 		return next, err
 	}
+	if err := r.checkNotInUse(project, row.ProjectVariables, change); err != nil {
+		return next, err
+	}
 	if len(change.Set) == 0 { // the way back within the limits
 		return next, nil
 	}
@@ -143,6 +148,34 @@ func (r *Runner) CheckVariables(who app.Principal, project string, change app.Va
 		return next, app.Forbidden("%s has set variables in %d projects, which is the limit: remove those of one project first", who.Name, others)
 	}
 	return next, next.Validate()
+}
+
+// checkNotInUse returns an ErrConflict if a change removes a value that the project's files need. It may be the only copy of a password.
+func (r *Runner) checkNotInUse(project string, vars app.ProjectVariables, change app.VariablesChange) error {
+	if len(change.Unset) == 0 || change.UnsetUsed {
+		return nil
+	}
+	current, err := r.Current(project)
+	if err != nil {
+		return err
+	}
+
+	provided := r.withProvided(project, vars).Provided
+	var removed []string
+	for _, v := range vars.List() {
+		if _, hasSuccessor := provided[v.Name]; slices.Contains(change.Unset, v.Name) && !hasSuccessor {
+			removed = append(removed, v.Name)
+		}
+	}
+
+	for _, release := range current {
+		if used := source.NeededVariables(release.Source, removed); len(used) > 0 {
+			return app.Conflict("nothing was changed, because the files of release %d use %s without a default: "+
+				"deploy files that don't, or run 'ltc env unset --project %s --force %s'",
+				release.Number, strings.Join(used, ", "), project, strings.Join(used, " "))
+		}
+	}
+	return nil
 }
 
 // StoreVariables makes a change that CheckVariables has allowed, without a release.

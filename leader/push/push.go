@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/apply/source"
 	"lattice/exec/sshd"
 	"lattice/internal/diskspace"
 	"lattice/internal/git"
@@ -209,10 +210,9 @@ func (s *Server) push(ctx context.Context, c call, work *previewWork) error {
 			return err
 		}
 
-		if !kept && last.Commit != "" { // the client couldn't check this
-			if _, missing := incoming.repo.Output(ctx, "cat-file", "-e", last.Commit); missing != nil {
-				fmt.Fprintf(out, "Warning: this push replaces commit %s, which %s has deployed, and doesn't include it.\n",
-					app.ShortCommit(last.Commit), last.User)
+		if !kept || last.Commit == "" {
+			if err := s.checkNotBehind(ctx, incoming, commit, last); err != nil {
+				return err
 			}
 		}
 		if err = s.deploy(ctx, c, incoming, commit, last.Project, out); err == nil {
@@ -234,6 +234,30 @@ func (s *Server) push(ctx context.Context, c call, work *previewWork) error {
 		work.repo, err = s.copyRepository(ctx, repo)
 	}
 	return err
+}
+
+// checkNotBehind does what Git does for a push that isn't a fast-forward. It's for a repository that doesn't have the deployed commit, as
+// after an upload or a failover. Git doesn't tell a server about --force, so that takes a push option. last is the result of deployed.
+func (s *Server) checkNotBehind(ctx context.Context, incoming incomingPush, hash string, last app.Release) error {
+	if incoming.force || last.ID == "" {
+		return nil
+	}
+	commit, err := incoming.repo.Commit(ctx, hash)
+	if err != nil {
+		return err
+	}
+
+	history := source.History(func(args ...string) (string, error) {
+		out, err := incoming.repo.Output(ctx, args...)
+		return string(out), err
+	})
+	deployed := app.DeployedCode(s.cfg.Deploys.Releases(last.Project), last.Project, last.Name)
+	pushed := app.Checkout{Commit: hash, CommitTime: commit.Time}
+	if !history.IsBehind(pushed, deployed.CodeCommit()) {
+		return nil
+	}
+	return app.Conflict("this push lacks the commit %s, which %s has deployed as release %d: merge it, or add '-o force' to replace it",
+		app.ShortCommit(deployed.CodeCommit().Commit), deployed.User, deployed.Number)
 }
 
 // deploy deploys a commit. lastProject is where the target is deployed, if it is.
@@ -261,6 +285,7 @@ func (s *Server) deploy(ctx context.Context, c call, incoming incomingPush, hash
 	request.Reset = incoming.reset
 	request.Rehearse = incoming.rehearse
 	request.Commit, request.Subject = hash, commit.Subject
+	request.Checkout = app.Checkout{Commit: hash, CommitTime: commit.Time}
 	request.Tar = func(ctx context.Context, w io.Writer) error { return repo.Archive(ctx, hash, w) }
 	s.cfg.Emit(app.RequestEvent(c.User, "git push", fmt.Sprintf("of the commit %s to %s/%s", app.ShortCommit(hash), request.Project, c.name)))
 

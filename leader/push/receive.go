@@ -23,10 +23,10 @@ import (
 const hook = `#!/bin/sh
 {
 	echo "$GIT_QUARANTINE_PATH"
-	[ "${GIT_PUSH_OPTION_COUNT:-0}" -le 2 ] || printf 'unknown '
-	for option in "$GIT_PUSH_OPTION_0" "$GIT_PUSH_OPTION_1"; do
+	[ "${GIT_PUSH_OPTION_COUNT:-0}" -le 3 ] || printf 'unknown '
+	for option in "$GIT_PUSH_OPTION_0" "$GIT_PUSH_OPTION_1" "$GIT_PUSH_OPTION_2"; do
 		case "$option" in
-			'' | reset | rehearse | rehearse=false) printf '%s ' "$option" ;;
+			'' | force | reset | rehearse | rehearse=false) printf '%s ' "$option" ;;
 			*) printf 'unknown ' ;;
 		esac
 	done
@@ -59,6 +59,7 @@ type incomingPush struct {
 	repo    git.Repo // with the new objects
 	updates []string // a line OLD NEW REF for each branch and tag
 	reset   bool     // it has the option reset
+	force   bool     // it has the option force
 
 	rehearse *bool // from the option rehearse or rehearse=false; nil without either
 }
@@ -133,12 +134,15 @@ func readHook(repo git.Repo, from io.ReadCloser) (incomingPush, error) {
 	p := incomingPush{repo: repo}
 	for option := range strings.FieldsSeq(lines.Text()) {
 		switch option {
+		case "force":
+			p.force = true
 		case "reset":
 			p.reset = true
 		case "rehearse", "rehearse=false":
 			p.rehearse = new(option == "rehearse")
 		default:
 			refusal = errors.New("unknown push option: '-o reset' undoes the settings that were made by hand, " +
+				"'-o force' replaces a deployed commit that the push lacks, " +
 				"and '-o rehearse' or '-o rehearse=false' says whether to try the deploy on a fork first")
 		}
 	}

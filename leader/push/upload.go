@@ -23,6 +23,7 @@ func (s *Server) Upload(ctx context.Context, user string, r api.DeployUpload, fi
 	request.Rehearse = r.Rehearse
 	request.Subject = "uploaded by ltc deploy"
 	request.Checkout = r.Checkout
+	request.Blanks.IgnoredEnv = r.IgnoredEnv
 	request.Branch = r.Branch
 	request.Images = r.Images
 	request.NoFiles = r.NoFiles

@@ -141,6 +141,7 @@ func (s *Set) downloadIn(ctx context.Context, queue string, r record, sec secret
 	}
 
 	d.request.Subject = commit.Subject
+	d.request.Checkout = app.Checkout{Commit: commit.ID, CommitTime: commit.Time}
 	d.request.Warnings = commit.Warnings
 	d.request.Tar = func(ctx context.Context, w io.Writer) error { return repo.Archive(ctx, commit.ID, w) }
 	return d, nil

@@ -253,9 +253,8 @@ func TestGitPushAfterAFailover(t *testing.T) {
 
 	ann.must("git checkout -q --orphan other")
 	ann.commit("three", "")
-	if out := ann.must("git push ssh://git@" + c.Leader().SSH + "/shop other:main"); !strings.Contains(out, "this push replaces commit") {
-		t.Errorf("a push without the deployed commit got no warning:\n%s", out)
-	}
+	ann.fails("git push ssh://git@"+c.Leader().SSH+"/shop other:main", "'-o force'")
+	ann.must("git push -o force ssh://git@" + c.Leader().SSH + "/shop other:main")
 	if got := c.Status("web.shop").App.Env["VERSION"]; got != "three" {
 		t.Errorf("version %s runs", got)
 	}

@@ -122,7 +122,8 @@ func TestEditorsVariablesInAnAdminsDeploy(t *testing.T) {
 	deployAfter(editor, set, app.ReleaseFailed, "has set the project's variable COMPOSE_PROFILES")
 	must(c.ChangeVariables(t.Context(), "shop", set))(t)
 	deployAfter(editor, unset, app.ReleaseFailed, "has removed the project's variable DIR")
-	deployAfter(c.Client, unset, app.ReleaseSucceeded, "")
+	deployAfter(c.Client, unset, app.ReleaseFailed, "there is no value for DIR")
+	deployAfter(c.Client, app.VariablesChange{Set: map[string]string{"DIR": ""}}, app.ReleaseSucceeded, "")
 }
 
 func TestANewVariableDoesNotHideADatabase(t *testing.T) {

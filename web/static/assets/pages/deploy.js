@@ -19,8 +19,9 @@ import { repositoryPath } from './repository.js';
 const sources = {
   file: {
     obstacle: ({ form }) => !form.text.trim() && 'Paste a Compose file first, open one, or use the example.',
-    body: ({ form }) => ({
+    body: ({ form, isNew }) => ({
       project: form.project,
+      new_project: isNew,
       files: { 'compose.yaml': form.text },
       variables: valuesOf(form.variables),
       reset: form.reset,
@@ -50,9 +51,10 @@ const sources = {
         variables: valuesOf(form.variables),
       };
     },
-    plan: (body, { form }) => call('PUT', `${repositoryPath(form.project)}?dry_run=true`, body),
-    async apply(body, { form, stored }) {
-      let r = await call('PUT', repositoryPath(form.project), body);
+    plan: (body, { form, isNew }) =>
+      call('PUT', `${repositoryPath(form.project)}?dry_run=true&new_project=${isNew}`, body),
+    async apply(body, { form, stored, isNew }) {
+      let r = await call('PUT', `${repositoryPath(form.project)}?new_project=${isNew}`, body);
       for (let i = 0; i < 20 && !r.deploy && !r.done && !r.problem; i++) {
         await new Promise((done) => setTimeout(done, 500)); // the brain is fetching the commit
         r = await get(repositoryPath(form.project)).catch(() => r);
@@ -160,7 +162,7 @@ function Form({ page }) {
   useEffect(() => setState((state) => ({ ...state, plan: undefined })), [current?.release?.id]);
 
   const stored = page.repositories.find((r) => r.project === form.project);
-  const input = { form, stored, current };
+  const input = { form, stored, current, isNew: !page.project };
   const source = sources[form.from];
   const attempt = (description, work) => async (event) => {
     event.preventDefault();
@@ -266,9 +268,14 @@ function Fields({ page, form, change, stored, current, error }) {
     ${
       !page.project &&
       html`<label class="field">
-        Project <span class="hint">A new or an existing one</span>
+        Project <span class="hint">A name that isn't taken</span>
         <input ...${projectInput} ...${text('project')} />
       </label>`
+    }
+    ${
+      !page.project &&
+      releasesOf({ ...page, project: form.project }).length > 0 &&
+      html`<a href=${addressOf(form)}>Deploy to the existing project ${form.project} instead</a>`
     }
     ${isEditing && html`<${CurrentFiles} form=${form} change=${change} current=${current} error=${error} />`}
     ${form.from === 'file' && html`<${NewFile} form=${form} change=${change} error=${error} />`}

@@ -75,15 +75,17 @@ function change(project, had, done) {
   const removed = (f) => had.filter((name) => !f.list.some((v) => v.name.trim() === name));
   const flags = (f) => `--project ${project}${f.deploy ? '' : ' --no-deploy'}`;
   const command = (verb, f, args) => (args.length ? [`ltc env ${verb} ${flags(f)} ${args.join(' ')}`] : []);
+  const unset = (f) => (f.unsetUsed ? 'unset --force' : 'unset');
   ask({
     title: `Variables of ${project}`,
     action: 'Save',
     form: {
       list: had.length ? had.map((name) => ({ name, fixed: true, hint: 'unchanged' })) : [{ name: '', value: '' }],
       deploy: true,
+      unsetUsed: false,
     },
     command: (f) =>
-      [...command('set', f, changed(f)), ...command('unset', f, removed(f).map(shell))].join('\n') ||
+      [...command('set', f, changed(f)), ...command(unset(f), f, removed(f).map(shell))].join('\n') ||
       `ltc env list --project ${project}`,
     effect: (f) =>
       f.deploy
@@ -99,9 +101,19 @@ function change(project, had, done) {
           name="deploy"
           label="Deploy now"
           hint="If that fails, the variables stay as they were."
-        />`,
+        />
+        ${
+          removed(f).length > 0 &&
+          html`<${Checkbox}
+            f=${f}
+            s=${set}
+            name="unsetUsed"
+            label="Also remove variables that are in use"
+            hint="Where the files have no default, the value becomes empty."
+          />`
+        }`,
     run: async (f) => {
-      const body = { set: valuesOf(f.list), unset: removed(f), no_deploy: !f.deploy };
+      const body = { set: valuesOf(f.list), unset: removed(f), unset_used: f.unsetUsed, no_deploy: !f.deploy };
       if (!changed(f).length && !removed(f).length) return 'Nothing has changed.';
       const [release] = await call('PATCH', `/variables/${encodeURIComponent(project)}`, body);
       done();

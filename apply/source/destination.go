@@ -1,0 +1,164 @@
+package source
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"lattice/api/client"
+	"lattice/app"
+	"lattice/app/fork"
+	"lattice/apply"
+)
+
+// This file decides which of a project's sources an uploaded directory replaces.
+
+// Deployed is what a cluster runs, as far as the user can see it.
+type Deployed struct {
+	apply.State
+
+	Releases []app.Release // newest first
+}
+
+// A Candidate is a directory that is about to be uploaded.
+type Candidate struct {
+	Dir      string
+	Checkout app.Checkout
+	History  History
+
+	IsFromCI bool // this machine remembers nothing, so the directory's name may be whatever the job has called it
+}
+
+// A Destination is the set of apps that a directory is deployed as.
+type Destination struct {
+	Project string // empty: the one called Name, unless the default project has such apps
+	Name    string
+
+	IsCertain bool // the directory is known to be meant for these apps; otherwise it merely has their name
+}
+
+// String returns to as api.DeployUpload.Name.
+func (to Destination) String() string { return strings.TrimPrefix(to.Project+"/"+to.Name, "/") }
+
+// ReadDeployed asks the cluster.
+func ReadDeployed(ctx context.Context, brain *client.Client) (d Deployed, err error) {
+	if d.Apps, err = brain.Apps(ctx); err != nil {
+		return d, fmt.Errorf("list the apps: %w", err)
+	}
+	if d.Projects, err = brain.Projects(ctx); err != nil {
+		return d, fmt.Errorf("list the projects: %w", err)
+	}
+	if d.Releases, err = brain.Releases(ctx); err != nil {
+		return d, fmt.Errorf("list the releases: %w", err)
+	}
+	return d, nil
+}
+
+// Choose returns where a directory goes whose name suggests a destination. The name of a checkout never adds a second source to a
+// project: the directory replaces the source that it is a copy of, or the result is a Failure that asks for a name.
+func (d Deployed) Choose(c Candidate, suggested Destination) (Destination, error) {
+	if suggested.IsCertain {
+		return suggested, nil
+	}
+
+	project, own := d.resolve(suggested)
+	sets := d.setsOf(project)
+	if slices.Contains(sets, own) {
+		suggested.IsCertain = d.isCopyOf(c, project, own) || (c.IsFromCI && d.wasUploaded(project, own))
+		return suggested, nil
+	}
+
+	isNamedByFile := suggested.Name != ProjectNameFor(filepath.Base(c.Dir))
+	if len(sets) == 0 || project == app.DefaultProject || isNamedByFile {
+		return suggested, nil
+	}
+
+	originals := slices.DeleteFunc(slices.Clone(sets), func(set string) bool { return !d.isCopyOf(c, project, set) })
+	if len(originals) == 1 {
+		return Destination{Project: project, Name: originals[0], IsCertain: true}, nil
+	}
+
+	isWholeProject := slices.Equal(sets, []string{project}) && d.wasUploaded(project, project)
+	if c.IsFromCI && isWholeProject && !isOtherCode(c.Checkout, d.codeOf(project, project)) {
+		return Destination{Project: project, Name: project, IsCertain: true}, nil
+	}
+	return suggested, &apply.Failure{
+		Kind: apply.BadInput,
+		Err: fmt.Errorf("the project %s was deployed as %s, but this directory is called %s",
+			project, strings.Join(sets, " and "), suggested.Name),
+		Hint: fmt.Sprintf("add --name %s to replace that, or --name %s to deploy the directory beside it", sets[0], suggested.Name),
+	}
+}
+
+// CheckNotBehind returns a Failure if a directory lacks the commit that runs at a destination. Forks are for trying any commit.
+func (d Deployed) CheckNotBehind(c Candidate, to Destination) error {
+	project, set := d.resolve(to)
+	if d.Project(project).Fork != nil || !slices.Contains(d.setsOf(project), set) {
+		return nil
+	}
+	return c.History.CheckNotBehind(c.Checkout, app.DeployedCode(d.Releases, project, set))
+}
+
+// resolve returns the project and the set that the brain makes of a destination.
+func (d Deployed) resolve(to Destination) (project, set string) {
+	project = cmp.Or(to.Project, to.Name)
+	isInDefault := slices.Contains(d.setsOf(app.DefaultProject), to.Name) && !slices.Contains(d.setsOf(project), to.Name)
+	if to.Project == "" && isInDefault {
+		project = app.DefaultProject
+	}
+
+	if p := d.Project(project); p.Fork != nil {
+		return project, fork.SetName(p, to.Name)
+	}
+	return project, to.Name
+}
+
+// setsOf returns the sorted names of the sets that have apps in a project.
+func (d Deployed) setsOf(project string) (sets []string) {
+	for _, s := range d.Apps {
+		if a := s.App; app.ProjectOf(a.Name) == project && a.ApplySet != "" && a.Image != "" && !a.IsDatabase() {
+			sets = append(sets, a.ApplySet)
+		}
+	}
+	return apply.SortedSet(sets)
+}
+
+func (d Deployed) codeOf(project, set string) app.Checkout {
+	return app.DeployedCode(d.Releases, project, set).CodeCommit()
+}
+
+// isCopyOf reports whether Git shows that a directory has the same code as a set, though perhaps in another version.
+func (d Deployed) isCopyOf(c Candidate, project, set string) bool {
+	deployed := d.codeOf(project, set)
+	if c.Checkout.Commit == "" || deployed.Commit == "" || c.Checkout.Path != deployed.Path {
+		return false
+	}
+	hasSameOrigin := deployed.Origin != "" && deployed.Origin == c.Checkout.Origin
+	return hasSameOrigin || c.History.lineage(c.Checkout.Commit, deployed.Commit) == app.LineageIncludes
+}
+
+// isOtherCode reports whether two checkouts are known to be of different repositories, or of different parts of one.
+func isOtherCode(a, b app.Checkout) bool {
+	hasOtherOrigin := a.Origin != "" && b.Origin != "" && a.Origin != b.Origin
+	hasOtherPath := a.Commit != "" && b.Commit != "" && a.Path != b.Path
+	return hasOtherOrigin || hasOtherPath
+}
+
+// wasUploaded reports whether a set has its source from 'ltc deploy' or a push, or else from the parent of its fork.
+func (d Deployed) wasUploaded(project, set string) bool {
+	for _, r := range d.Releases {
+		hasSource := r.Trigger.BringsSource() || r.Trigger == app.TriggerFork
+		if r.Project == project && r.Name == set && r.State == app.ReleaseSucceeded && hasSource {
+			return r.Trigger == app.TriggerPush || r.Trigger == app.TriggerFork
+		}
+	}
+
+	// Many changes of variables can displace the release that brought the source.
+	return slices.ContainsFunc(d.Apps, func(s app.Status) bool {
+		isOfSet := app.ProjectOf(s.App.Name) == project && s.App.ApplySet == set
+		return isOfSet && strings.HasPrefix(s.App.AppliedFrom, string(app.TriggerPush)+":")
+	})
+}

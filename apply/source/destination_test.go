@@ -1,0 +1,101 @@
+package source
+
+import (
+	"errors"
+	"fmt"
+	"path"
+	"strings"
+	"testing"
+
+	"lattice/app"
+	"lattice/apply"
+)
+
+// deployedAs returns a cluster with sets of the form PROJECT/NAME, each from the top of a repository with the set's name.
+func deployedAs(trigger app.ReleaseTrigger, sets ...string) (d Deployed) {
+	for _, set := range sets {
+		project, name := path.Split(set)
+		project = path.Clean(project)
+		a := app.App{Name: app.JoinName(name, project)}
+		a.Image = "x"
+		a.ApplySet = name
+		d.Apps = append(d.Apps, app.Status{App: a})
+		checkout := app.Checkout{Commit: "b", CommitTime: 20, Origin: name}
+		d.Releases = append(d.Releases, app.Release{Project: project, Name: name, Trigger: trigger, State: app.ReleaseSucceeded, Checkout: checkout})
+	}
+	return d
+}
+
+func withoutHistory(...string) (string, error) { return "", errors.New("the clone is shallow") }
+
+func TestChooseDestination(t *testing.T) {
+	shop := deployedAs(app.TriggerPush, "shop/shop")
+	both := deployedAs(app.TriggerPush, "shop/web", "shop/api")
+	staging := deployedAs(app.TriggerFork, "staging/staging")
+	staging.Projects = []app.Project{{Name: "staging", Fork: &app.Fork{Parent: "shop"}}}
+	cloneOf := func(origin, dir string) app.Checkout { return app.Checkout{Commit: "c", Origin: origin, Path: dir} }
+
+	const asks = "add --name"
+	for _, tt := range []struct {
+		name         string
+		cluster      Deployed
+		project, dir string
+		checkout     app.Checkout
+		inCI, atHome string
+	}{
+		{"a first deploy", Deployed{}, "shop", "web", app.Checkout{}, "shop/web false", "shop/web false"},
+		{"a copy without Git", shop, "shop", "workspace", app.Checkout{}, "shop/shop true", asks},
+		{"a clone", shop, "shop", "workspace", cloneOf("shop", ""), "shop/shop true", "shop/shop true"},
+		{"a namesake without Git", shop, "shop", "shop", app.Checkout{}, "shop/shop true", "shop/shop false"},
+		{"another repository", shop, "shop", "api", cloneOf("api", ""), asks, asks},
+		{"another part of the repository", shop, "shop", "api", cloneOf("shop", "api"), asks, asks},
+		{"a clone of one of two", both, "shop", "workspace", cloneOf("api", ""), "shop/api true", "shop/api true"},
+		{"a copy of one of two", both, "shop", "workspace", app.Checkout{}, asks, asks},
+		{"a directory with the project's name", both, "", "shop", cloneOf("web", ""), "shop/web true", "shop/web true"},
+		{"what may be a second app", deployedAs(app.TriggerPush, "shop/web"), "shop", "api", app.Checkout{}, asks, asks},
+		{"a project from compose up", deployedAs(app.TriggerUp, "shop/shop"), "shop", "web", app.Checkout{}, asks, asks},
+		{"the default project", deployedAs(app.TriggerPush, "default/a"), "default", "b", cloneOf("a", ""), "default/b false", "default/b false"},
+		{"the parent's directory for a fork", staging, "staging", "shop", app.Checkout{}, "staging/shop true", "staging/shop false"},
+	} {
+		for isFromCI, want := range map[bool]string{true: tt.inCI, false: tt.atHome} {
+			c := Candidate{Dir: "/src/" + tt.dir, Checkout: tt.checkout, History: withoutHistory, IsFromCI: isFromCI}
+			to, err := tt.cluster.Choose(c, Destination{Project: tt.project, Name: tt.dir})
+			got := fmt.Sprintf("%s/%s %t", to.Project, to.Name, to.IsCertain)
+			if err != nil {
+				got = apply.FailureText(err)
+			}
+			if !strings.Contains(got, want) {
+				t.Errorf("%s, from CI %t: got %q, want %q", tt.name, isFromCI, got, want)
+			}
+
+			for _, given := range []Destination{{tt.project, tt.dir, true}, {"shop", "named-in-the-file", false}} {
+				if to, err := tt.cluster.Choose(c, given); to != given || err != nil {
+					t.Errorf("%s: the name in %v became %v, %v", tt.name, given, to, err)
+				}
+			}
+		}
+	}
+}
+
+func TestOnlyRunningCodeRefusesAnOlderCheckout(t *testing.T) {
+	removed := deployedAs(app.TriggerPush, "shop/shop")
+	removed.Apps = nil
+	forked := deployedAs(app.TriggerFork, "shop/shop")
+	forked.Projects = []app.Project{{Name: "shop", Fork: &app.Fork{Parent: "other"}}}
+
+	older := Candidate{Checkout: app.Checkout{Commit: "a", CommitTime: 10}, History: withoutHistory}
+	for name, tt := range map[string]struct {
+		cluster   Deployed
+		isRefused bool
+	}{
+		"its own project":     {deployedAs(app.TriggerPush, "shop/shop"), true},
+		"the default project": {deployedAs(app.TriggerPush, "default/shop"), true},
+		"another set":         {deployedAs(app.TriggerPush, "shop/api"), false},
+		"a removed project":   {removed, false},
+		"a fork":              {forked, false},
+	} {
+		if err := tt.cluster.CheckNotBehind(older, Destination{Name: "shop"}); (err != nil) != tt.isRefused {
+			t.Errorf("%s: got %v, want a refusal: %t", name, err, tt.isRefused)
+		}
+	}
+}
