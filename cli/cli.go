@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -72,7 +73,8 @@ func Main(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io
 
 // usualArgs returns args in their usual spelling, or an error if they name no command.
 func usualArgs(root *cobra.Command, args []string) ([]string, error) {
-	args, err := respell(root, apps.ComposeArgs(args))
+	line := splitCommandLine(root, args)
+	args, err := respell(root, slices.Concat(line.prefix, apps.ComposeArgs(line.rest)))
 	if err != nil {
 		return nil, err
 	}
@@ -125,5 +127,6 @@ func newRoot(st *cmdutil.Streams) *cobra.Command {
 	completeFlags(root)
 	completeNames(st, root)
 	cmdutil.ResolveNames(st, root)
+	nameCluster(st, root)
 	return root
 }

@@ -255,6 +255,10 @@ func (l commandLine) respell() ([]string, error) {
 		return nil, err
 	}
 
+	if err := l.checkOptions(); err != nil {
+		return nil, err
+	}
+
 	l.respellVariable()
 	l.respellFlags()
 	return slices.Concat(l.prefix, l.rest), nil

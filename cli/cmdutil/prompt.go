@@ -29,6 +29,7 @@ func (st *Streams) Confirm(question string) bool {
 
 // ConfirmDeletion returns an error unless the user agrees to delete something.
 func (st *Streams) ConfirmDeletion(what string) error {
+	what += st.InCluster()
 	if !st.CanPrompt() {
 		return &Failure{Code: ExitSyntax, Err: errors.New("this would delete " + what), Hint: "confirm it with --yes or --force"}
 	}
@@ -102,6 +103,9 @@ func (st *Streams) TransferProgress(what string) func(done, total int64) {
 
 // ConfirmEffect asks whether a command may do something, which follows "This will". Without a terminal, it fails with a hint.
 func (st *Streams) ConfirmEffect(effect, hint string) error {
+	if st.Cluster != "" {
+		effect += "," + st.InCluster()
+	}
 	if !st.CanPrompt() {
 		return &Failure{Code: ExitSyntax, Err: errors.New("this would " + effect), Hint: hint}
 	}

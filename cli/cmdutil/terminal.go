@@ -24,6 +24,7 @@ type Streams struct {
 	Quiet   bool   // print only names and errors
 	NoInfo  bool   // print no progress or remarks, but all results
 	Project string // of --project; see CurrentProject
+	Cluster string // the result of RemoteCluster, unless the command only acts on this machine
 
 	FindDirectory func(*Streams) source.Directory // looks at the working directory; nil: it belongs to no project
 	here          *directoryScope                 // of the running command; nil: none runs
