@@ -12,11 +12,12 @@ var (
 		Deploys: true,
 		Summary: "List volumes",
 		Returns: "The volumes, sorted by app, name and index.",
+		Params:  []Param{param[bool](InQuery, "deleted", "Also the deleted volumes whose data is kept, and that the caller may bring back.")},
 	}).perProject(byName(app.VolumeStatus.Owner)).filtered(visibleVolumes) // which also hides the users in other projects
 	ListKeptData = declare[None, []app.KeptData]("volumes.listKeptData", "GET /kept-data", Operation{
 		Role:    Viewers,
 		Scope:   ByFilter,
-		Summary: "List the data that has been replaced, and is kept",
+		Summary: "List the data that has been replaced or deleted, and is kept",
 		Returns: "The data, newest first. What imports have replaced is only known for running databases that the caller may enter.",
 	}).perProject(byName(func(k app.KeptData) string { return k.Owner }))
 	ShowVolumeSettings = declare[None, app.VolumeSettings]("volumes.showVolumeSettings", "GET /volume-settings", Operation{
@@ -36,8 +37,9 @@ var (
 	RemoveVolume = declare[None, None]("volumes.removeVolume", "DELETE /volumes/:id", Operation{
 		Role:    Editors,
 		Scope:   ByVolume,
-		Summary: "Delete a volume and its data. The error is `conflict` while an instance uses it.",
-		Returns: "The volume's cell will delete it.",
+		Summary: "Delete a volume, and keep its data for up to seven days. The error is `conflict` while an instance uses it.",
+		Returns: "The volume is gone, and its name is free.",
+		Params:  []Param{param[bool](InQuery, "purge", "Delete the data for good. This also works for a volume that is already deleted.")},
 	})
 	BackUpVolume = declare[VolumeBackupRequest, app.VolumeProgress]("volumes.backUpVolume", "POST /volumes/:id/backup", Operation{
 		Role:     Editors,
@@ -135,7 +137,7 @@ var (
 		Role:     Editors,
 		Scope:    ByVolume,
 		Produces: JSONLines,
-		Summary:  "Put a volume that a restore has replaced back in its place",
+		Summary:  "Put a volume that was deleted, or that a restore has replaced, back in its place",
 		Returns:  "A stream of progress reports. The last line is the result, or an `ErrorBody`.",
 	}).naming(func(r VolumeUndoRequest) Subjects { return Subjects{Volumes: r.With} })
 	RemoveVolumeBackup = declare[None, None]("volumes.removeVolumeBackup", "DELETE /volume-backups/:name", Operation{

@@ -216,7 +216,7 @@ func (r Relocation) forgetCells(st StoreState) (c StoreChange) {
 		c.DeleteDrains = append(c.DeleteDrains, d.Cell)
 	}
 	for _, v := range st.Volumes {
-		if v.Removing {
+		if v.Removing || v.Deleted != nil {
 			c.DeleteVolumes = append(c.DeleteVolumes, v.ID)
 		}
 	}

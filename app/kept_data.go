@@ -54,9 +54,10 @@ const (
 	KeptByRollback KeptOrigin = "rollback"       // to a snapshot
 	KeptByFailover KeptOrigin = "failover"       // or the restore of a lost volume that has turned up again
 	KeptByRemoval  KeptOrigin = "removal"        // of its app
+	KeptByDeletion KeptOrigin = "deletion"       // of the volume, or of its database, project or fork
 )
 
-// KeptData is data that no app uses any more. It stays until a user deletes it.
+// KeptData is data that no app uses any more. It stays until a user deletes it for good, or until ExpiresAt.
 type KeptData struct {
 	Name   string     `json:"name"`            // of the volume, the snapshot, or the database in its server
 	Owner  string     `json:"owner"`           // a unique name in the project that it belongs to
@@ -64,7 +65,11 @@ type KeptData struct {
 	Origin KeptOrigin `json:"origin"`          // what has replaced it
 	At     time.Time  `json:"at,omitzero"`     // when it was replaced; zero if that is unknown
 	Bytes  int64      `json:"bytes,omitempty"` // 0 if unknown, as for a snapshot, which shares its blocks
-	Image  string     `json:"image,omitempty"` // of the database's version that has written it, after KeptBySwitch
+	Image  string     `json:"image,omitempty"` // of the database's version that has written it, after KeptBySwitch or KeptByDeletion
+
+	// These are only set after KeptByDeletion.
+	ExpiresAt time.Time `json:"expires_at,omitzero"`  // it goes earlier if its project's quota or the disk needs the room
+	VolumeIDs []string  `json:"volume_ids,omitempty"` // of the volumes that WayBack brings back, beginning with this one
 
 	WayBack Remedy `json:"way_back"` // it has no command if there is none, and its effect is then a sentence of advice
 	Delete  Remedy `json:"delete"`   // the command that deletes it for good
@@ -74,6 +79,10 @@ type KeptData struct {
 func KeptInVolumes(volumes []VolumeStatus, database func(name string) *Database) (all []KeptData) {
 	for _, v := range volumes {
 		if v.Removing {
+			continue
+		}
+		if v.Deleted != nil {
+			all = append(all, keptDeleted(v, volumes))
 			continue
 		}
 		if v.Role == VolumeRoleKept || v.State == VolumeOrphan {
@@ -87,7 +96,7 @@ func KeptInVolumes(volumes []VolumeStatus, database func(name string) *Database)
 func keptVolume(v VolumeStatus, db *Database) KeptData {
 	name := v.VolumeKey.String()
 	k := KeptData{Name: name, Owner: v.Owner(), From: name, Bytes: v.Bytes}
-	k.Delete = NewRemedy("deletes it", "volume", "remove", name)
+	k.Delete = NewRemedy("deletes it", "volume", "remove", name, "--purge")
 
 	switch {
 	case v.State == VolumeSpare:

@@ -240,10 +240,11 @@ type StoredVolume struct {
 
 	Backups *VolumeBackupPlan `json:"backups,omitempty"` // nil: not backed up by itself
 
-	Replaced *ReplacedVolume `json:"replaced,omitempty"` // set if a restore has replaced the volume
+	Replaced *ReplacedVolume `json:"replaced,omitempty"` // set if a restore has replaced the volume, or a user has deleted it
+	Deleted  *Deletion       `json:"deleted,omitempty"`  // set while the data of a deleted volume is kept
 
 	Provisioned bool `json:"made,omitempty"`     // the cell has reported that the volume exists
-	Removing    bool `json:"removing,omitempty"` // deleted by a user, and no longer part of any app
+	Removing    bool `json:"removing,omitempty"` // its data is being deleted for good, and it is no longer part of any app
 }
 
 // Is reports whether k is the current or the former key of v.

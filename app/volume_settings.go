@@ -227,5 +227,12 @@ func (p Project) VolumePolicy(v StoredVolume, cluster VolumeSettings, isImage bo
 	if p.Fork != nil {
 		return VolumePolicy{SizeMB: policy.SizeMB}
 	}
+
+	// Deleted data only takes room on one cell.
+	if v.Deleted != nil {
+		policy.Copies = 0
+		policy.ExtraCopy = false
+		policy.AutoFailover = false
+	}
 	return policy
 }

@@ -78,6 +78,7 @@ func (v StoredVolume) InPlaceOf(old StoredVolume) StoredVolume {
 	v.Directory = v.Directory || old.Directory
 	v.Backups = old.Backups
 	v.Replaced = nil
+	v.Deleted = nil
 	if old.IsConverting() {
 		v.Directory = old.Directory // v's own earlier conversion doesn't complete this one
 		v.Converting = old.Converting

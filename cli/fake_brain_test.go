@@ -295,6 +295,10 @@ func (b *fakeBrain) ForgetHostPath(_ context.Context, _, path, _ string) error {
 	return fmt.Errorf("data in %q %w", path, app.ErrNotFound)
 }
 
+func (b *fakeBrain) WithDeleted() []app.VolumeStatus { return b.List() }
+
+func (b *fakeBrain) SoftDelete(ctx context.Context, id string) error { return b.RemoveVolume(ctx, id) }
+
 func (b *fakeBrain) RemoveVolume(_ context.Context, id string) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -57,6 +57,9 @@ type Config struct {
 	// apps.
 	EditedProjects func() []string
 
+	// Accounts returns all users and named tokens. It must return quickly, and must not call the Scheduler.
+	Accounts func() []app.Principal
+
 	// Rights returns the current rights of the owner of a record that was stored at the time since, which may be zero. The
 	// function must return quickly, and must not call the Scheduler. It is only needed for tasks that run as an app.
 	Rights func(o app.Owner, since time.Time) app.Principal

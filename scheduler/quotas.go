@@ -32,6 +32,9 @@ func (s *Scheduler) admit(c app.StoreChange) error {
 	if err := s.volumes.CheckSettings(c); err != nil {
 		return err
 	}
+	if err := s.volumes.CheckMounts(c); err != nil {
+		return err
+	}
 	if err := s.checkQuotas(c); err != nil {
 		return err
 	}

@@ -126,6 +126,9 @@ func New(cfg Config) (*Scheduler, error) {
 	if cfg.EditedProjects == nil {
 		cfg.EditedProjects = func() []string { return nil }
 	}
+	if cfg.Accounts == nil {
+		cfg.Accounts = func() []app.Principal { return nil }
+	}
 	if cfg.RouterPorts == nil {
 		cfg.RouterPorts = func() []int { return nil }
 	}

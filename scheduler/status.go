@@ -418,6 +418,7 @@ func (s *Scheduler) DesiredState(cell string) (wire.CellDesiredState, error) {
 		ReportInterval: app.Duration(wire.ReportInterval(len(s.knownCells))),
 		DiscardStrays:  slices.Sorted(maps.Keys(s.discardStrays[cell])),
 		DeleteVolumes:  s.volumes.ToDelete(cell),
+		Expendable:     s.volumes.Expendable(cell),
 		PruneImages:    s.imagePrune,
 		Network:        s.cellNetwork(cell),
 		Draining:       s.drains[cell].Draining,

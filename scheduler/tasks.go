@@ -115,7 +115,7 @@ func (s *Scheduler) cellsInUse() iter.Seq[string] {
 		}
 
 		for _, v := range s.volumes.All() {
-			if v.Removing {
+			if v.Removing || v.Deleted != nil {
 				continue
 			}
 			for _, cell := range slices.Concat([]string{v.Cell}, v.Copies, v.Witnesses) {

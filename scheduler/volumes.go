@@ -56,6 +56,7 @@ func (h volumeHost) View() volumes.View {
 }
 
 func (h volumeHost) StoreID() string                           { return h.s.cfg.Store.ID() }
+func (h volumeHost) Accounts() []app.Principal                 { return h.s.cfg.Accounts() }
 func (h volumeHost) RequestPlan()                              { h.s.planRequested.Notify() }
 func (h volumeHost) NotifyCell(cell string)                    { h.s.notifyCell(cell) }
 func (h volumeHost) Warn(cell string, o cellreport.Objections) { h.s.warnOfObjections(cell, o) }

@@ -65,14 +65,24 @@ func (c *Client) Volumes(ctx context.Context) ([]app.VolumeStatus, error) {
 	return c.call(ctx, api.ListVolumes, nil)
 }
 
+// VolumesWithDeleted is Volumes, and also has the deleted volumes that the user can bring back.
+func (c *Client) VolumesWithDeleted(ctx context.Context) ([]app.VolumeStatus, error) {
+	return c.call(ctx, api.ListVolumes.With("deleted", true), nil)
+}
+
 // ForgetHostPath lets the apps of a project start on cells that don't have the data in their host path.
 func (c *Client) ForgetHostPath(ctx context.Context, project string, r api.ForgetPathRequest) error {
 	return c.send(ctx, api.ForgetHostPath.At(project), r)
 }
 
-// RemoveVolume deletes a volume and its content.
+// RemoveVolume deletes a volume. Its data is kept for up to app.KeepDeletedFor.
 func (c *Client) RemoveVolume(ctx context.Context, id string) error {
 	return c.send(ctx, api.RemoveVolume.At(id), nil)
+}
+
+// PurgeVolume deletes a volume, or the kept data of a deleted one, for good.
+func (c *Client) PurgeVolume(ctx context.Context, id string) error {
+	return c.send(ctx, api.RemoveVolume.At(id).With("purge", true), nil)
 }
 
 // Domains returns the domains, besides the cluster's, in which hosts with a route resolve to the routers for

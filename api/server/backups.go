@@ -40,11 +40,11 @@ type Backups interface {
 // Restores puts other data in place, and checks that the apps work on it. Each ctx has an operation.
 type Restores interface {
 	// Restore and Undo return the cell of the first volume, and the names under which the replaced volumes are kept. check is
-	// called for the databases that Restore has to create or change.
+	// called for the databases that they have to create or change.
 	Restore(
 		ctx context.Context, all []app.VolumeBackup, r api.VolumeRestoreRequest, check AppCheck, progress func(app.VolumeProgress),
 	) (app.VolumeProgress, error)
-	Undo(ctx context.Context, ids []string) (app.VolumeProgress, error)
+	Undo(ctx context.Context, ids []string, check AppCheck) (app.VolumeProgress, error)
 
 	// Check returns an error unless the apps work on volumes that have just got other data.
 	Check(ctx context.Context, volumes []app.VolumeKey) error
@@ -149,8 +149,13 @@ func (s *server) restoreVolume(c *gin.Context, r api.VolumeRestoreRequest) (w wo
 func (s *server) undoRestore(c *gin.Context, r api.VolumeUndoRequest) (w work[app.VolumeProgress], err error) {
 	ids := append([]string{c.Param("id")}, r.With...)
 	w.Spec = s.onVolumes(app.OperationRestore, ids...)
+
+	// A fork may have to be created again first, which needs the claim of its project.
+	w.ClaimsLate = slices.ContainsFunc(s.cfg.Volumes.WithDeleted(), func(v app.VolumeStatus) bool {
+		return slices.Contains(ids, v.ID) && v.IsDeleted() && v.Deleted.ForkOf != ""
+	})
 	w.run = copyJob(s, func(ctx context.Context, _ func(app.VolumeProgress)) (app.VolumeProgress, error) {
-		return s.cfg.Restores.Undo(ctx, ids)
+		return s.cfg.Restores.Undo(ctx, ids, s.appCheck(c))
 	})
 	return w, nil
 }

@@ -192,7 +192,7 @@ func onVolumeKeys(kind app.OperationKind, keys ...app.VolumeKey) operations.Spec
 // onVolumes is onVolumeKeys for the IDs of volumes. The name of a spare is only its cell's claim, so it counts if no volume has its ID.
 func (s *server) onVolumes(kind app.OperationKind, ids ...string) operations.Spec {
 	byID := map[string]app.VolumeKey{}
-	for _, v := range s.cfg.Volumes.List() {
+	for _, v := range s.cfg.Volumes.WithDeleted() {
 		if _, isKnown := byID[v.ID]; !isKnown || v.State != app.VolumeSpare {
 			byID[v.ID] = v.VolumeKey
 		}

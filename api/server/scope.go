@@ -141,7 +141,7 @@ func (s *server) checkVolumes(who app.Principal, ids ...string) error {
 		return nil
 	}
 
-	seen := seenVolumes(who, s.cfg.Volumes.List())
+	seen := seenVolumes(who, s.cfg.Volumes.WithDeleted())
 	for _, id := range ids {
 		if !seen[id] {
 			return fmt.Errorf("volume %.200q %w", id, app.ErrNotFound)
@@ -161,7 +161,7 @@ func seenVolumes(who app.Principal, all []app.VolumeStatus) map[string]bool {
 
 	for _, v := range all {
 		if v.State != app.VolumeSpare {
-			seen[v.ID] = who.Sees(v.Owner())
+			seen[v.ID] = who.Sees(v.Owner()) && !v.IsHiddenFrom(who)
 		}
 	}
 	return seen

@@ -16,8 +16,14 @@ type Volumes interface {
 	List() []app.VolumeStatus
 	ListOf(project string) []app.VolumeStatus // "": of all projects
 
-	// RemoveVolume schedules the deletion of a volume, or returns ErrConflict while an instance uses the volume.
+	// WithDeleted is List, and also has the deleted volumes whose data is kept.
+	WithDeleted() []app.VolumeStatus
+
+	// RemoveVolume schedules the deletion of a volume's data, or returns ErrConflict while an instance uses the volume.
 	RemoveVolume(ctx context.Context, id string) error
+
+	// SoftDelete is RemoveVolume, but keeps the data for a while.
+	SoftDelete(ctx context.Context, id string) error
 
 	ClusterVolumeSettings() app.VolumeSettings
 
@@ -26,7 +32,15 @@ type Volumes interface {
 }
 
 func (s *server) listVolumes(c *gin.Context) ([]app.VolumeStatus, error) {
+	if boolQuery(c, "deleted") {
+		return s.volumesFor(callerOf(c)), nil
+	}
 	return s.cfg.Volumes.ListOf(askedProject(c)), nil
+}
+
+// volumesFor returns the volumes of all projects, with the deleted ones that who may bring back.
+func (s *server) volumesFor(who app.Principal) []app.VolumeStatus {
+	return slices.DeleteFunc(s.cfg.Volumes.WithDeleted(), func(v app.VolumeStatus) bool { return v.IsHiddenFrom(who) })
 }
 
 func (s *server) removeVolume(c *gin.Context) error {
@@ -34,7 +48,10 @@ func (s *server) removeVolume(c *gin.Context) error {
 	if err := checkHiddenMounts(callerOf(c), s.cfg.Volumes.List(), id); err != nil {
 		return err
 	}
-	return s.cfg.Volumes.RemoveVolume(c.Request.Context(), id)
+	if boolQuery(c, "purge") {
+		return s.cfg.Volumes.RemoveVolume(c.Request.Context(), id)
+	}
+	return s.cfg.Volumes.SoftDelete(c.Request.Context(), id)
 }
 
 // checkHiddenMounts refuses to delete a volume that is mounted by an app which who can't see. To that user, the volume looks unused.

@@ -57,6 +57,8 @@ type CellDesiredState struct {
 
 	DeleteVolumes []string `json:"drop_volumes,omitempty"` // IDs of volumes to delete
 
+	Expendable []app.ExpendableVolume `json:"expendable,omitempty"` // by ID
+
 	Volumes []app.DesiredVolume `json:"volumes,omitempty"` // by ID; unlisted volumes are left unchanged
 
 	// StandbyImages are the images of the apps whose volumes have a copy on the cell. The cell keeps these images so

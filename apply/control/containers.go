@@ -116,12 +116,16 @@ func removeService(ctx context.Context, e *apply.Env, a app.App, volumes []app.V
 	}
 
 	e.ReportContainers(a, "Removed")
+	remove := e.Brain.RemoveVolume
+	if a.Origin.OneOff {
+		remove = e.Brain.PurgeVolume
+	}
 	for _, v := range volumes {
 		mounted := slices.Contains(v.Apps, a.Name) && (v.Index < a.Instances || a.Global) // others belonged to earlier containers
 		if !mounted || !v.IsAnonymous() || v.Removing {
 			continue
 		}
-		if err := e.Brain.RemoveVolume(ctx, v.ID); err != nil && !errors.Is(err, app.ErrNotFound) {
+		if err := remove(ctx, v.ID); err != nil && !errors.Is(err, app.ErrNotFound) {
 			return fmt.Errorf("remove volume %s: %w", v.VolumeKey, err)
 		}
 	}

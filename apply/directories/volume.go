@@ -200,7 +200,7 @@ func (b *binder) offerConversion(c Conversion) (chosen bool, err error) {
 func copyIntoVolume(ctx context.Context, e *apply.Env, c Conversion) error {
 	e.Progress.Info("Copying %s into the volume %s", c.From.Source, c.To.Source)
 	if c.Leftover.ID != "" {
-		if err := e.Brain.RemoveVolume(ctx, c.Leftover.ID); err != nil {
+		if err := e.Brain.PurgeVolume(ctx, c.Leftover.ID); err != nil {
 			return err
 		}
 	}

@@ -241,6 +241,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	loops.Go(func() { a.syncVolumes(ctx) })
 	loops.Go(func() { a.cfg.Volumes.Run(ctx, a.stopVolumeUsers, a.cfg.Log) })
 	loops.Go(func() { a.runImageGC(ctx) })
+	loops.Go(func() { a.runGiveWay(ctx) })
 	loops.Go(func() { a.pullStandbyImages(ctx) })
 	loops.Wait()
 	a.running.Wait()
@@ -407,6 +408,7 @@ func (a *Agent) reconcile(ctx context.Context, w wire.CellDesiredState) {
 	a.domain = w.Domain
 	a.reportInterval.Store(int64(w.ReportInterval))
 	a.volumeClaims.setToDelete(w.DeleteVolumes)
+	a.volumeClaims.setExpendable(w.Expendable)
 	a.volumeClaims.setRetired(a.retiredInstances(w)) // before their successors start
 	a.requestPrune(w.PruneImages)
 	a.setStandbyImages(w.StandbyImages)

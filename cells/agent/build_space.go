@@ -29,7 +29,7 @@ func (in *instance) makeRoomForBuild(ctx context.Context, s *lifecycle.State) er
 	// The build may well need less. But the build cache can only be emptied before the build has opened it.
 	cfg := &in.agent.cfg
 	space := diskspace.Measure(cfg.Dir)
-	_ = cfg.Disk.Need(ctx, cfg.Dir, space.Share(10, int64(s.Assignment.App.DiskMB)<<20))
+	cfg.Disk.Want(ctx, cfg.Dir, space.Share(10, int64(s.Assignment.App.DiskMB)<<20))
 	return cfg.Disk.Need(ctx, cfg.Dir, 2*buildMargin(space))
 }
 

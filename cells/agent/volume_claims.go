@@ -30,6 +30,7 @@ type volumeClaims struct {
 	used       map[string][]string // the volumes whose directories are in use, by placement ID or other holder
 	recalled   map[string]int      // by volume; see volume_users.go
 	toDelete   []string            // volume IDs, as requested by the brain
+	expendable []app.ExpendableVolume
 	volumes    []app.ReportedVolume
 	listed     bool                 // volumes is valid
 	measuredAt map[string]time.Time // when the size of each volume was last measured

@@ -23,6 +23,7 @@ const (
 func (a *Agent) syncVolumes(ctx context.Context) {
 	for {
 		a.deleteVolumes()
+		a.renameDeletedVolumes()
 		a.listVolumes()
 		a.measureVolumes(ctx)
 		select {

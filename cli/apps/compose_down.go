@@ -21,7 +21,8 @@ func (c *composeCmd) down() *cobra.Command {
 and of inactive profiles keep running. With --project and no --file, it acts on all services of the project.
 
 Volumes are kept, unless --volumes is given. That never deletes an external volume, a directory or its copy, or a
-volume that another service still has.`,
+volume that another service still has. The next 'up' starts with empty volumes, and for up to seven days
+'volume kept' shows the way back to the data.`,
 		Example:     c.st.Program + " compose down\n" + c.st.Program + " compose down -v",
 		Args:        cobra.ArbitraryArgs,
 		Annotations: map[string]string{knowsDryRun: ""},
@@ -57,6 +58,9 @@ volume that another service still has.`,
 			o.Orphans = compose.IsTrue(env["COMPOSE_REMOVE_ORPHANS"])
 		}
 
+		if o.Volumes {
+			defer c.st.WatchDeletions(cmd.Context(), e.Brain, p.Name)()
+		}
 		if err := control.Down(cmd.Context(), e, p, o); err != nil || *rmi == "" || c.dryRun {
 			return err
 		}

@@ -162,9 +162,12 @@ always kept. Anonymous ones are kept unless --volumes is given, but no new conta
 			return nil
 		}
 
-		fmt.Fprintln(c.st.Out, "Going to remove", strings.Join(names, ", "))
+		fmt.Fprintln(c.st.Out, "Going to remove", strings.Join(names, ", ")+c.st.InCluster())
 		if !*force && !c.st.Confirm("Are you sure?") {
 			return nil
+		}
+		if *volumes {
+			defer c.st.WatchDeletions(ctx, e.Brain, p.Name)()
 		}
 		return control.RemoveServices(ctx, e, stopped, nil, *volumes)
 	})

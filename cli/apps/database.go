@@ -80,7 +80,8 @@ func newDatabaseRemove(st *cmdutil.Streams) *cobra.Command {
 		Use:   "remove DATABASE…",
 		Short: "Remove databases that no app is bound to",
 		Long: `Remove databases that no app is bound to. Their data and password are kept unless you pass
---delete-data, and a new database with the same name gets them back.`,
+--delete-data, and a new database with the same name gets them back. With --delete-data, a new one starts
+empty, and for up to seven days 'volume kept' shows the way back to the old one.`,
 		Example: st.Program + " database remove db\n" + st.Program + " database remove db --delete-data",
 		Args:    cmdutil.RangeArgs(1, -1, "at least one DATABASE"),
 	})

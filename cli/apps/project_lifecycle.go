@@ -114,7 +114,7 @@ Variables, secrets, backups, pushed images and users' rights always stay, so tha
 with its data. The command says how to delete them.`,
 		Example: st.Program + " project remove shop\n" + st.Program + " project remove shop --volumes --yes",
 	}
-	volumes := cmd.Flags().Bool("volumes", false, "also delete its volumes and all data in them")
+	volumes := cmd.Flags().Bool("volumes", false, "also delete its volumes, whose data is kept for up to seven days")
 	yes := cmd.Flags().BoolP("force", "f", false, "don't ask for confirmation")
 
 	return onProject(st, cmd, func(ctx context.Context, e *apply.Env, p inspect.ProjectContents) error {
@@ -143,6 +143,10 @@ with its data. The command says how to delete them.`,
 			if err := st.ConfirmDeletion(what + " from the project " + p.Name); err != nil {
 				return err
 			}
+		}
+
+		if *volumes {
+			defer st.WatchDeletions(ctx, e.Brain, p.Name)()
 		}
 
 		var removal api.ProjectRemoval

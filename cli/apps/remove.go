@@ -41,7 +41,7 @@ confirmation; without a terminal, --yes is needed.`,
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "don't ask, and ignore apps that don't exist")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "don't ask for confirmation")
 	cmdutil.AdviseOnFlags(cmd, "confirm", "'ltc remove APP' needs no confirmation")
-	cmd.Flags().BoolVar(&volumes, "volumes", false, "also delete their volumes and all data in them")
+	cmd.Flags().BoolVar(&volumes, "volumes", false, "also delete their volumes, whose data is kept for up to seven days")
 
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
 		if err := w.Check(cmd); err != nil {
@@ -62,6 +62,9 @@ confirmation; without a terminal, --yes is needed.`,
 			names = append(slices.DeleteFunc(names, func(name string) bool { return name == s.Name }), s.Name)
 		}
 
+		if volumes {
+			defer st.WatchDeletions(cmd.Context(), b, cmdutil.ProjectsOf(names)...)()
+		}
 		deleted, err := control.Remove(cmd.Context(), newEngine(st, b, w), names, control.RemoveOptions{Volumes: volumes, IgnoreMissing: force})
 		for _, s := range databases {
 			if !volumes && slices.Contains(deleted, s.Name) {
@@ -90,11 +93,11 @@ func confirmPatterns(ctx context.Context, st *cmdutil.Streams, b *client.Client,
 	if !st.CanPrompt() {
 		return nil, &cmdutil.Failure{
 			Code: cmdutil.ExitSyntax,
-			Err:  fmt.Errorf("this would remove %s: %s", human.Count(len(found), "app"), strings.Join(found, ", ")),
+			Err:  fmt.Errorf("this would remove %s%s: %s", human.Count(len(found), "app"), st.InCluster(), strings.Join(found, ", ")),
 			Hint: "confirm it with --yes or --force",
 		}
 	}
-	if !st.Confirm(fmt.Sprintf("Remove %s: %s?", human.Count(len(found), "app"), strings.Join(found, ", "))) {
+	if !st.Confirm(fmt.Sprintf("Remove %s%s: %s?", human.Count(len(found), "app"), st.InCluster(), strings.Join(found, ", "))) {
 		return nil, cmdutil.Fail(cmdutil.ExitCommand, errors.New("no apps were removed"))
 	}
 	return found, nil

@@ -393,6 +393,12 @@ func removeCommand(st *cmdutil.Streams, n noun, cmd *cobra.Command) *cobra.Comma
 				return err
 			}
 		}
+
+		c, err := cmdutil.Client()
+		if err != nil {
+			return err
+		}
+		defer st.WatchDeletions(cmd.Context(), c, cmdutil.ProjectsOf(names)...)()
 		return cmdutil.RemoveEach(st, n.word+"s", (*client.Client).RemoveServiceAndData, "%s removed.")(cmd, names)
 	}
 	return cmd

@@ -33,6 +33,7 @@ it restart. All are replaced at once. If they don't fit or the restore is interr
 
 A replaced volume is kept under another name, with its snapshots, until you delete it with 'volumes
 remove'. To put it back, use --undo with that name in place of a BACKUP. That keeps the restored one.
+--undo also brings back deleted volumes, with their database or fork. 'volume kept' has their names.
 
 If a volume has no backup from that time, nothing is restored until you name the others. A database's
 backup also brings back its version, and creates the database if it doesn't exist.
@@ -53,7 +54,7 @@ remaining cells. If such a volume turns up again, it's kept as a SPARE.`,
 	cmd.Flags().StringVar(&r.Cell, "cell", "", "put it on this `CELL` (default: the volume's current or last cell)")
 	cmd.Flags().BoolVar(&r.OnlyLost, "lost", false, "restore all volumes that are lost")
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "don't ask before replacing a volume")
-	cmd.Flags().BoolVar(&undo, "undo", false, "put back the named volumes, which a restore has replaced")
+	cmd.Flags().BoolVar(&undo, "undo", false, "put back the named volumes, which were deleted or replaced")
 	cmd.Flags().BoolVar(&r.DeleteCurrent, "delete-current", false, "delete the replaced volumes and their snapshots instead of keeping them")
 
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
@@ -165,7 +166,7 @@ func undoRestore(ctx context.Context, st *cmdutil.Streams, names []string) error
 	if err != nil {
 		return err
 	}
-	all, err := c.Volumes(ctx)
+	all, err := c.VolumesWithDeleted(ctx)
 	if err != nil {
 		return fmt.Errorf("list the volumes: %w", err)
 	}
@@ -177,14 +178,18 @@ func undoRestore(ctx context.Context, st *cmdutil.Streams, names []string) error
 			return v.IsSetAside() && !v.Removing && (v.ID == name || key == name || key == st.FullName(name))
 		})
 		if i < 0 {
-			return noSuchVolume(st, fmt.Errorf("volume %q %w among those that a restore has replaced and no app mounts", name, app.ErrNotFound))
+			return &cmdutil.Failure{
+				Code: cmdutil.ExitCommand,
+				Err:  fmt.Errorf("volume %q %w among those that were deleted or replaced, and that no app mounts", name, app.ErrNotFound),
+				Hint: "'" + st.Program + " volume kept' lists them",
+			}
 		}
 		ids = append(ids, all[i].ID)
 	}
 
 	result, err := c.UndoRestore(ctx, ids[0], api.VolumeUndoRequest{With: ids[1:]})
 	if err != nil {
-		return fmt.Errorf("undo the restore: %w", err)
+		return fmt.Errorf("bring back %s: %w", strings.Join(names, ", "), err)
 	}
 	st.Success(strings.Join(names, "\n"), "The data of %s is back in its place.", strings.Join(names, ", "))
 	printUndo(st, result)

@@ -14,9 +14,12 @@ import (
 func newVolumeKept(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "kept",
-		Short: "List the data that was replaced, and how to get it back or delete it",
+		Short: "List the data that was replaced or deleted, and how to get it back or delete it",
 		Long: `List the data that restores, rollbacks, upgrades, imports, failovers and removals have left behind. It's
 kept until you delete it, and most of it is in no backup.
+
+A deleted volume is kept for seven days, also if it went with its database, project or fork. It goes earlier
+when the project's quota or the disk needs the room. Only admins, and users who could edit it, see it.
 
 What an import has replaced is inside its database, so it's only listed while that is running.`,
 		Example: st.Program + " volume kept\n" + st.Program + " volume kept --project shop",
@@ -58,6 +61,9 @@ func keptTable(program string, all []app.KeptData) *cmdutil.Table {
 		}
 		if k.Bytes > 0 {
 			t.Row("Size", human.Size(k.Bytes))
+		}
+		if !k.ExpiresAt.IsZero() {
+			t.Row("Kept until", cmdutil.LocalTime(k.ExpiresAt))
 		}
 		t.Row("Way back", command(k.WayBack))
 		t.Row("Delete", command(k.Delete))

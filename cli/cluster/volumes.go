@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -161,21 +162,24 @@ func volumeState(s app.VolumeState) cmdutil.Field {
 }
 
 func newVolumesRemove(st *cmdutil.Streams) *cobra.Command {
-	var force bool
+	var force, purge bool
 	cell := ""
 	cmd := &cobra.Command{
 		Use:   "remove VOLUME…",
 		Short: "Delete volumes and all data in them",
 		Long: `Delete volumes and all data in them. VOLUME is a name or an ID from 'volumes', APP/NAME
 for that volume of every instance, or APP for all of an app's volumes. A volume that is in use can't be
-deleted: stop the app or scale it down first. On a cell that is offline, a volume is deleted when
-the cell returns.`,
+deleted: stop the app or scale it down first.
+
+The data is kept for up to seven days, and 'volume kept' shows the way back to it. --purge deletes it for
+good, also if the volume is already deleted. A cell that is offline does that when it returns.`,
 		Example: st.Program + " volume remove redis/data/0\n" + st.Program + " volume remove redis --force\n" +
 			st.Program + " volume remove redis/data/0 --cell cell-2",
 		Args: cmdutil.RangeArgs(1, -1, "at least one VOLUME"),
 	}
 
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "don't ask for confirmation")
+	cmd.Flags().BoolVar(&purge, "purge", false, "delete the data for good, instead of keeping it for seven days")
 	cmd.Flags().StringVar(&cell, "cell", "", "only delete volumes on `CELL`")
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
 		c, err := cmdutil.Client()
@@ -183,7 +187,11 @@ the cell returns.`,
 			return err
 		}
 
-		all, err := c.Volumes(cmd.Context())
+		list := c.Volumes
+		if purge {
+			list = c.VolumesWithDeleted
+		}
+		all, err := list(cmd.Context())
 		if err != nil {
 			return fmt.Errorf("list the volumes: %w", err)
 		}
@@ -195,32 +203,50 @@ the cell returns.`,
 		if err != nil {
 			return err
 		}
-		if err := confirmRemoveVolumes(st, chosen, force); err != nil {
+		if err := confirmRemoveVolumes(st, chosen, force, purge); err != nil {
 			return err
 		}
-		return removeVolumes(st, cmd, c, chosen)
+		return removeVolumes(cmd.Context(), st, c, chosen, purge)
 	}
 	return cmd
 }
 
-func removeVolumes(st *cmdutil.Streams, cmd *cobra.Command, c *client.Client, chosen []app.VolumeStatus) error {
+func removeVolumes(ctx context.Context, st *cmdutil.Streams, c *client.Client, chosen []app.VolumeStatus, purge bool) error {
+	remove := c.PurgeVolume
+	if !purge {
+		remove = c.RemoveVolume
+		var projects []string
+		for _, v := range chosen {
+			projects = append(projects, app.ProjectOf(v.Owner()))
+		}
+		defer st.WatchDeletions(ctx, c, projects...)()
+	}
+
 	b := cmdutil.Batch{St: st, Items: "volumes", Done: "removed"}
 	for _, v := range chosen {
 		key := v.VolumeKey.String()
 		b.Each([]string{key}, func(string) error {
-			if err := c.RemoveVolume(cmd.Context(), v.ID); err != nil {
+			switch err := remove(ctx, v.ID); {
+			case err != nil:
 				return fmt.Errorf("remove %s: %w", key, err)
+			case !purge && isKept(ctx, c, v.ID):
+				st.Success(key, "%s removed.", key)
+			case v.CellUnavailable:
+				st.Success(key, "%s removed: cell %s is offline and deletes it when it returns.", key, v.Cell)
+			default:
+				st.Success(key, "%s removed: cell %s deletes it now.", key, v.Cell)
 			}
-			when := "deletes it now."
-			if v.CellUnavailable {
-				when = "is offline and deletes it when it returns."
-			}
-			st.Success(key, "%s removed: cell %s %s", key, v.Cell, when)
 			return nil
 		})
 	}
 
 	return b.Outcome(len(chosen))
+}
+
+// isKept reports whether a deleted volume's data is kept, which that of a spare or a preview isn't. If in doubt, it claims no deletion.
+func isKept(ctx context.Context, c *client.Client, id string) bool {
+	all, err := c.VolumesWithDeleted(ctx)
+	return err != nil || slices.ContainsFunc(all, func(v app.VolumeStatus) bool { return v.ID == id && v.IsDeleted() })
 }
 
 // selectVolumes returns the volumes that names refer to.
@@ -264,7 +290,7 @@ func selectVolumes(st *cmdutil.Streams, all []app.VolumeStatus, names []string, 
 }
 
 // confirmRemoveVolumes returns an error unless the user agrees to delete the volumes.
-func confirmRemoveVolumes(st *cmdutil.Streams, chosen []app.VolumeStatus, force bool) error {
+func confirmRemoveVolumes(st *cmdutil.Streams, chosen []app.VolumeStatus, force, purge bool) error {
 	if force {
 		return nil
 	}
@@ -277,6 +303,9 @@ func confirmRemoveVolumes(st *cmdutil.Streams, chosen []app.VolumeStatus, force 
 	what := human.Count(len(chosen), "volume") + " and all data in them: " + strings.Join(texts, ", ")
 	if len(chosen) == 1 {
 		what = "the volume " + texts[0] + " and all data in it"
+	}
+	if purge {
+		what += " for good"
 	}
 	return st.ConfirmDeletion(what)
 }

@@ -25,10 +25,11 @@ type Cost int
 // The costs. Data of the first two costs is deleted whenever a disk is above the Keeper's threshold; other data only to
 // keep the reserve free.
 const (
-	Copy   Cost = iota // data that can be fetched again
-	Unused             // data that hasn't been needed for a while
-	Cache              // data that can be rebuilt, which takes time
-	Recent             // data that is unused now, but was needed recently
+	Copy    Cost = iota // data that can be fetched again
+	Unused              // data that hasn't been needed for a while
+	Cache               // data that can be rebuilt, which takes time
+	Recent              // data that is unused now, but was needed recently
+	Deleted             // data that a user has deleted, and may still want back
 )
 
 // A Cleaner deletes data that can be spared.
@@ -70,10 +71,19 @@ func (k *Keeper) Add(c Cleaner) {
 // Need returns an ErrFull unless n bytes fit on the disk of dir without touching the reserve. Need cleans up first if
 // that's necessary and may help. The space isn't set aside, so write through a Reader.
 func (k *Keeper) Need(ctx context.Context, dir string, n int64) error {
+	return k.makeRoom(ctx, dir, n, Deleted)
+}
+
+// Want is Need for room that would only be good to have. It spares the data that can't be made again.
+func (k *Keeper) Want(ctx context.Context, dir string, n int64) {
+	_ = k.makeRoom(ctx, dir, n, Recent)
+}
+
+func (k *Keeper) makeRoom(ctx context.Context, dir string, n int64, most Cost) error {
 	n = max(n, checkEvery)
 	s := Measure(dir)
 	if n > s.Room() && n <= s.Total-s.reserve() {
-		k.clean(ctx, dir, Recent, func(s Space) bool { return n <= s.Room() })
+		k.clean(ctx, dir, most, func(s Space) bool { return n <= s.Room() })
 		s = Measure(dir)
 	}
 	return s.fit(n)
@@ -92,7 +102,7 @@ func (k *Keeper) FairReader(ctx context.Context, r io.Reader, dir string, held i
 		check: func(read int64) error {
 			enough := func(s Space) bool { return s.fair(held+read) == nil }
 			if !enough(Measure(dir)) {
-				k.clean(ctx, dir, Recent, enough)
+				k.clean(ctx, dir, Deleted, enough)
 			}
 			if err := k.Need(ctx, dir, 0); err != nil {
 				return err
@@ -109,7 +119,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 		for _, c := range k.all() {
 			if last[c.Dir].isDue(Measure(c.Dir), k.cleanAbove, time.Now()) {
 				k.clean(ctx, c.Dir, Unused, func(s Space) bool { return !s.above(k.cleanAbove) })
-				k.clean(ctx, c.Dir, Recent, func(s Space) bool { return s.Room() > 0 })
+				k.clean(ctx, c.Dir, Deleted, func(s Space) bool { return s.Room() > 0 })
 				last[c.Dir] = cleanup{time.Now(), Measure(c.Dir)}
 			}
 		}

@@ -307,6 +307,9 @@ func (m *Manager) remove(ctx context.Context, name string, deleteData bool) erro
 	if content, err := m.cfg.Secrets.ServiceContent(name); err == nil && json.Unmarshal(content, &service.ServiceSpec) == nil {
 		rec.LastName = service.InstanceName()
 	}
+	if len(rec.Versions) > 0 {
+		rec.LastRun = cmp.Or(m.Describe(rec.Versions[0].Key(name)), rec.LastRun)
+	}
 
 	err := m.cfg.Secrets.RemoveSecret(ctx, app.ServiceSecret(name))
 	if isManaged := now.App.IsDatabase() || isLeftOver; !isManaged || (err != nil && !errors.Is(err, app.ErrNotFound)) {
@@ -333,9 +336,10 @@ func (m *Manager) remove(ctx context.Context, name string, deleteData bool) erro
 	return m.deleteData(ctx, name, rec)
 }
 
-// deleteData deletes the volumes of a removed service, and none that an earlier app with its name has left.
+// deleteData deletes the volumes of a removed service, and none that an earlier app with its name has left. Their data
+// is kept for a while, unless an upgrade or a restore was still filling them.
 func (m *Manager) deleteData(ctx context.Context, name string, rec record) error {
-	var ids []string
+	var ids, unfinished []string
 	hasBackups := false
 	for _, v := range m.volumesOf(name) {
 		key := v.VolumeKey
@@ -348,9 +352,17 @@ func (m *Manager) deleteData(ctx context.Context, name string, rec record) error
 			ids = append(ids, v.ID)
 			hasBackups = hasBackups || !v.LastBackup.IsZero()
 		}
+		wasNeverFilled := rec.Change != nil && rec.Change.From == "" && v.VolumeKey == rec.Versions[0].Key(name)
+		if isScratch || wasNeverFilled {
+			unfinished = append(unfinished, v.ID)
+		}
 	}
 
-	if err := m.cfg.Scheduler.Volumes().RemoveUnmounted(ctx, ids); err != nil {
+	ids = slices.DeleteFunc(ids, func(id string) bool { return slices.Contains(unfinished, id) })
+	if err := m.cfg.Scheduler.Volumes().SoftDeleteUnmounted(ctx, ids); err != nil {
+		return err
+	}
+	if err := m.cfg.Scheduler.Volumes().RemoveUnmounted(ctx, unfinished); err != nil {
 		return err
 	}
 	if err := m.deleteHistory(ctx, name); err != nil || hasBackups { // backups still need the password

@@ -22,6 +22,27 @@ func (m *Manager) VolumeRole(key app.VolumeKey) app.VolumeRole {
 	return rec.inStore(m.cfg.StoreID).roleOf(key.Name)
 }
 
+// DescribeVolume implements volumes.Databases.
+func (m *Manager) DescribeVolume(key app.VolumeKey) app.DatabaseBackup {
+	rec, _ := m.records.Get(key.App)
+	i := slices.IndexFunc(rec.Versions, func(v version) bool { return v.Key(key.App) == key })
+	if i < 0 {
+		return app.DatabaseBackup{}
+	}
+
+	v := rec.Versions[i]
+	return app.DatabaseBackup{
+		Template: rec.Template,
+		Image:    v.Image,
+		Digest:   v.Digest,
+		Major:    v.Major,
+		Variant:  v.Variant,
+		Command:  rec.LastRun.Command,
+		Args:     rec.LastRun.Args,
+		MemoryMB: rec.LastRun.MemoryMB,
+	}
+}
+
 // CheckVolumeRemoval returns an ErrConflict for the volumes between which a database is changing. Until that is settled, the one that
 // isn't mounted may have the only copy of the data.
 func (m *Manager) CheckVolumeRemoval(key app.VolumeKey) error {
@@ -52,7 +73,11 @@ func (r record) roleOf(volume string) app.VolumeRole {
 func (m *Manager) KeptData(ctx context.Context, project string) []app.KeptData {
 	const timeout, atOnce = 10 * time.Second, 4
 
-	all := app.KeptInVolumes(m.cfg.Scheduler.Volumes().ListOf(project), m.Server)
+	volumes := slices.DeleteFunc(m.cfg.Scheduler.Volumes().WithDeleted(), func(v app.VolumeStatus) bool {
+		isOfOtherProject := project != "" && app.ProjectOf(v.Owner()) != project
+		return isOfOtherProject || v.IsHiddenFrom(app.PrincipalFromContext(ctx))
+	})
+	all := app.KeptInVolumes(volumes, m.Server)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 

@@ -20,6 +20,8 @@ type record struct {
 
 	LastName string `json:"last_name,omitempty"` // the app.Service.InstanceName at the removal, since cf can rename services
 
+	LastRun app.DatabaseBackup `json:"last_run,omitzero"` // how its app ran before the last removal
+
 	IsCopy bool `json:"is_copy,omitempty"` // its data was restored from another database
 
 	Change *change `json:"change,omitempty"` // nil unless an upgrade or a rollback is unfinished

@@ -209,7 +209,7 @@ func (m *Manager) switchTo(ctx context.Context, b app.VolumeBackup, to version, 
 		return app.Conflict("the backup is restored as %s, but %s doesn't run on it: %v", to.Key(name), name, err)
 	}
 
-	op.Printf("%s now runs %s, which has written the backup. The data of %s is kept, and 'ltc database rollback %[1]s' returns to it.",
+	op.Printf("%s now runs %s, which has written this data. The data of %s is kept, and 'ltc database rollback %[1]s' returns to it.",
 		name, to.Image, from.Image)
 	return nil
 }
@@ -234,7 +234,7 @@ func (m *Manager) createFrom(ctx context.Context, b app.VolumeBackup, to version
 	}
 
 	op := operations.FromContext(ctx)
-	op.Printf("The database %s was created from its backup, with %s.", name, to.Image)
+	op.Printf("The database %s was created again, with %s.", name, to.Image)
 	if db := m.Server(name); db != nil && len(db.Kept) > 0 {
 		op.Printf("The data that it had before its removal is kept, and 'ltc database rollback %s' returns to it.", name)
 	}

@@ -65,7 +65,7 @@ func (m *Manager) beginRemoval(ctx context.Context, p app.Project, reason string
 		p.Egress = &app.Egress{}
 	})
 	if err == nil {
-		m.emit(ctx, app.EventForkRemoved, p, "was removed with its data "+reason)
+		m.emit(ctx, app.EventForkRemoved, p, "was removed "+reason)
 		m.beginDeletion(p.Name)
 	}
 	return err
@@ -80,9 +80,10 @@ func (m *Manager) beginDeletion(name string) {
 		}
 
 		err := m.waitUntil(ctx, func() bool {
-			volumes := m.volumesIn(name)
+			volumes := slices.Concat(m.volumesIn(name), m.keptOutOfReach(name))
 			if i := slices.IndexFunc(volumes, func(v app.VolumeStatus) bool { return v.CellUnavailable }); i >= 0 {
-				progress(fmt.Sprintf("Waiting for the cell %s; if it's gone for good, run 'ltc volume remove %s'", volumes[i].Cell, volumes[i].ID))
+				v := volumes[i]
+				progress(fmt.Sprintf("Waiting for the cell %s; if it's gone for good, run 'ltc volume remove %s --purge'", v.Cell, v.ID))
 			}
 			return len(volumes) == 0
 		})
@@ -95,6 +96,15 @@ func (m *Manager) beginDeletion(name string) {
 		}
 		_, err = m.cfg.Scheduler.ChangeProject(ctx, name, remains)
 		return err
+	})
+}
+
+// keptOutOfReach returns the deleted volumes of a fork whose cells don't respond, and so may still run its containers.
+func (m *Manager) keptOutOfReach(name string) []app.VolumeStatus {
+	f := m.cfg.Scheduler.Project(name).Fork
+	return slices.DeleteFunc(m.cfg.Scheduler.Volumes().WithDeleted(), func(v app.VolumeStatus) bool {
+		isOfFork := f != nil && v.IsDeleted() && app.ProjectOf(v.Owner()) == name && !v.Replaced.At.Before(f.CreatedAt)
+		return !isOfFork || !v.CellUnavailable
 	})
 }
 
@@ -168,8 +178,13 @@ func (m *Manager) empty(ctx context.Context, name string) error {
 	}
 
 	var errs []error
+	rec, _ := m.records.Get(name)
 	for _, v := range m.volumesIn(name) {
-		if !v.Removing {
+		switch {
+		case v.Removing:
+		case rec.isScrubbed(v.ID):
+			errs = append(errs, m.cfg.Scheduler.Volumes().SoftDelete(ctx, v.ID))
+		default:
 			errs = append(errs, m.cfg.Scheduler.Volumes().RemoveVolume(ctx, v.ID))
 		}
 	}
@@ -179,6 +194,11 @@ func (m *Manager) empty(ctx context.Context, name string) error {
 
 	errs = append(errs, m.cfg.Databases.Purge(name), m.cfg.Deploys.Purge(name), m.cfg.Images.Purge(ctx, name))
 	return errors.Join(slices.DeleteFunc(errs, func(err error) bool { return errors.Is(err, app.ErrNotFound) })...)
+}
+
+// isScrubbed reports whether the fork's users could read a volume. What a failed creation or refresh has copied must not be kept.
+func (rec record) isScrubbed(volumeID string) bool {
+	return rec.Complete && (rec.Saved == nil || slices.Contains(rec.Saved.Volumes, volumeID))
 }
 
 // removeContainers removes the apps and tasks of a fork, and waits until the cells that respond have stopped them.

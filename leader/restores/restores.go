@@ -19,6 +19,9 @@ type Restorer struct {
 	Scheduler *scheduler.Scheduler
 	Backups   *volumetransfer.Backups
 	Databases *databases.Manager
+
+	// MakePlaceFor is forks.Manager.MakePlaceFor.
+	MakePlaceFor func(context.Context, app.StoredVolume) (isNew bool, err error)
 }
 
 // Restore implements server.Restores. Lost volumes come back one at a time, so their apps can't be checked yet.
@@ -55,26 +58,6 @@ func restoredKeys(all []app.VolumeBackup, req api.VolumeRestoreRequest) (keys []
 		keys = append(keys, cmp.Or(req.Targets[b.Name], b.Volume))
 	}
 	return keys
-}
-
-// Undo implements server.Restores.
-func (r Restorer) Undo(ctx context.Context, ids []string) (app.VolumeProgress, error) {
-	result, err := r.Backups.UndoRestore(ctx, ids)
-	if err != nil {
-		return result, err
-	}
-
-	var keys []app.VolumeKey
-	for _, v := range r.Scheduler.Volumes().List() {
-		if slices.Contains(ids, v.ID) {
-			keys = append(keys, v.VolumeKey)
-		}
-	}
-
-	switched := r.watchSwitches(keys)
-	err = r.useAndCheck(ctx, keys)
-	result.Switched = switched()
-	return result, err
 }
 
 // Resume does the last steps of a restore whose leader stopped after it had filled the volumes.

@@ -12,10 +12,10 @@ import (
 // renameTimeout is how long instances may have to wait for cells to rename the volumes that were set aside.
 const renameTimeout = 5 * time.Second
 
-// UndoRestore puts volumes that a restore has set aside back in their places, all at once. The result is the last line
-// of the progress.
-func (b *Backups) UndoRestore(ctx context.Context, ids []string) (app.VolumeProgress, error) {
-	swaps, err := b.vc.volumes.PlanUndoRestore(ids)
+// UndoRestore puts volumes that a restore or a deletion has set aside back in their places, all at once. targets is as for
+// volumes.Controller.PlanUndoRestore. The result is the last line of the progress.
+func (b *Backups) UndoRestore(ctx context.Context, ids []string, targets map[string]app.VolumeKey) (app.VolumeProgress, error) {
+	swaps, err := b.vc.volumes.PlanUndoRestore(ids, targets)
 	if err != nil {
 		return app.VolumeProgress{}, err
 	}

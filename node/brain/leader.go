@@ -161,6 +161,7 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 		OnlyBrain:         l.onlyBrain,
 		Joined:            l.joinedCells(),
 		EditedProjects:    l.editedProjects,
+		Accounts:          l.directory.Accounts,
 		Rights:            l.directory.Resolve,
 		Forks:             l.directory.Forks,
 		ForkKey:           l.store.SecretsKey().Digest(nil, "logins of forks"),

@@ -57,6 +57,9 @@ type Databases interface {
 	// VolumeRole returns "" for a volume that belongs to no managed database.
 	VolumeRole(app.VolumeKey) app.VolumeRole
 
+	// DescribeVolume says what can run on the data in a volume. It returns the zero value if that belongs to no managed database.
+	DescribeVolume(app.VolumeKey) app.DatabaseBackup
+
 	// CheckVolumeRemoval returns an error if a database needs a volume that no instance mounts right now.
 	CheckVolumeRemoval(app.VolumeKey) error
 }
@@ -74,6 +77,9 @@ func NewController(state *State, cfg Config) *Controller {
 // Reconcile brings the records in line with the cells' reports, takes the next step for copies and failovers, and
 // returns notes for the planner. The scheduler calls Reconcile before each plan, with WriteMu held.
 func (vc *Controller) Reconcile() (map[app.VolumeKey]placement.VolumeNote, error) {
+	if err := vc.giveWay(); err != nil {
+		return nil, err
+	}
 	if err := vc.storeReports(); err != nil {
 		return nil, err
 	}

@@ -212,7 +212,7 @@ func (s *State) cellsForFork(p app.Project, g forkGroup, placed []forkGroup) fun
 	var home string
 	old, _ := s.withKey(g.items[0].To, app.StoreChange{})
 	for _, v := range s.records {
-		isKept := !v.Removing && app.ProjectOf(v.Owner()) == p.Name && !isReplacedInFork(p, v)
+		isKept := !v.Removing && v.Deleted == nil && app.ProjectOf(v.Owner()) == p.Name && !isReplacedInFork(p, v)
 		if isKept && v.Cell == old.Cell && !s.cellUnavailable(v.Cell) {
 			home = v.Cell
 		}

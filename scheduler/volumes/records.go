@@ -193,9 +193,14 @@ func (s *State) Prepare(volumes []app.StoredVolume) {
 	}
 }
 
-// Count adds to a counter of quotas the volumes that would exist after c, and the reserved volumes.
+// Count adds to a counter of quotas the volumes that would exist after c, and the reserved volumes. Deleted volumes give way
+// instead.
 func (s *State) Count(counter *app.QuotaCounter, c app.StoreChange) {
 	for _, v := range afterChange(s.records, c.PutVolumes, c.DeleteVolumes) {
+		if v.Deleted != nil {
+			continue
+		}
+
 		// A restore or a snapshot can bring far more than the limit. A little more may only be another way of measuring.
 		if mb, limit := int(s.reportOf(v).Bytes>>20), s.Policy(v).SizeMB; limit > 0 && mb > 2*limit {
 			v.Settings.SizeMB = &mb

@@ -9,10 +9,48 @@ import (
 	"lattice/app"
 )
 
-// RemoveVolume deletes a volume with its data. The cell deletes the data later, but nothing can use the volume once
+// RemoveVolume deletes a volume with its data, for good. The cell deletes the data later, but nothing can use the volume once
 // RemoveVolume has returned. The error is app.ErrNotFound if there is no such volume, and app.ErrConflict while an
 // instance uses the volume. If the volume's cells are gone, a second call drops the record from the store.
 func (vc *Controller) RemoveVolume(ctx context.Context, id string) error {
+	return vc.remove(ctx, id, forGood)
+}
+
+// SoftDelete is RemoveVolume for a user's wish: the data is kept for app.KeepDeletedFor. A volume that is already deleted isn't found,
+// so that a repeated request does no harm.
+func (vc *Controller) SoftDelete(ctx context.Context, id string) error {
+	return vc.remove(ctx, id, keepData)
+}
+
+// A removal says what becomes of a volume's data.
+type removal bool
+
+const (
+	forGood  removal = false
+	keepData removal = true
+)
+
+// removed returns the records to write for the removal of volumes. The caller holds WriteMu.
+func (vc *Controller) removed(how removal, all ...app.StoredVolume) []app.StoredVolume {
+	if how == forGood {
+		return markRemoving(all)
+	}
+
+	var databases Databases
+	if set := vc.databases.Load(); set != nil {
+		databases = *set
+	}
+
+	vc.cfg.Mu.Lock()
+	defer vc.cfg.Mu.Unlock()
+	now := time.Now()
+	for i, v := range all {
+		all[i] = vc.state.afterDeletion(v, databases, now)
+	}
+	return all
+}
+
+func (vc *Controller) remove(ctx context.Context, id string, how removal) error {
 	vc.cfg.WriteMu.Lock()
 	defer vc.cfg.WriteMu.Unlock()
 
@@ -33,7 +71,7 @@ func (vc *Controller) RemoveVolume(ctx context.Context, id string) error {
 	vc.cfg.Mu.Unlock()
 
 	switch {
-	case !ok:
+	case !ok, how == keepData && v.IsDeleted():
 		return fmt.Errorf("volume %q %w", id, app.ErrNotFound)
 	case held != "":
 		return app.Conflict("volume %s %s: try again when that's done", v.VolumeKey, held)
@@ -49,16 +87,16 @@ func (vc *Controller) RemoveVolume(ctx context.Context, id string) error {
 		}
 	}
 
-	c := app.StoreChange{PutVolumes: []app.StoredVolume{v}}
+	after := vc.removed(how, v)
+	c := app.StoreChange{PutVolumes: after}
 	if v.Removing && away {
 		c = app.StoreChange{DeleteVolumes: []string{id}}
 	}
-	c.PutVolumes = markRemoving(c.PutVolumes)
 	if err := vc.cfg.Writer.Commit(c); err != nil {
 		return err
 	}
 
-	vc.cfg.EmitEvent(RemovedEvent(ctx, v))
+	vc.cfg.EmitEvent(RemovedEvent(ctx, after[0]))
 	vc.state.cluster.RequestPlan()
 	return nil
 }
@@ -66,6 +104,15 @@ func (vc *Controller) RemoveVolume(ctx context.Context, id string) error {
 // RemoveUnmounted deletes volumes that no app or task mounts any more, all or none. Unlike RemoveVolume, it doesn't mind
 // instances that are still stopping. The error is app.ErrConflict if a volume is mounted or held.
 func (vc *Controller) RemoveUnmounted(ctx context.Context, ids []string) error {
+	return vc.removeUnmounted(ctx, ids, forGood)
+}
+
+// SoftDeleteUnmounted is RemoveUnmounted, but keeps the data as SoftDelete does.
+func (vc *Controller) SoftDeleteUnmounted(ctx context.Context, ids []string) error {
+	return vc.removeUnmounted(ctx, ids, keepData)
+}
+
+func (vc *Controller) removeUnmounted(ctx context.Context, ids []string, how removal) error {
 	vc.cfg.WriteMu.Lock()
 	defer vc.cfg.WriteMu.Unlock()
 
@@ -75,7 +122,7 @@ func (vc *Controller) RemoveUnmounted(ctx context.Context, ids []string) error {
 	users := vc.state.volumeUsers()
 	for _, id := range ids {
 		switch v, exists := vc.state.records[id]; {
-		case !exists:
+		case !exists, how == keepData && v.IsDeleted():
 		case vc.state.held[id] != "":
 			refusal = app.Conflict("volume %s %s: try again when that's done", v.VolumeKey, vc.state.held[id])
 		case len(usersOf(v, users)) > 0:
@@ -89,7 +136,7 @@ func (vc *Controller) RemoveUnmounted(ctx context.Context, ids []string) error {
 		return refusal
 	}
 
-	c.PutVolumes = markRemoving(c.PutVolumes)
+	c.PutVolumes = vc.removed(how, c.PutVolumes...)
 	if err := vc.cfg.Writer.Commit(c); err != nil {
 		return err
 	}
@@ -100,9 +147,13 @@ func (vc *Controller) RemoveUnmounted(ctx context.Context, ids []string) error {
 	return nil
 }
 
-// RemovedEvent returns the event that says that the actor of ctx has deleted v.
+// RemovedEvent returns the event that says that the actor of ctx has deleted a volume, which now has the record v.
 func RemovedEvent(ctx context.Context, v app.StoredVolume) app.Event {
 	e := volumeEvent(app.EventVolumeRemoved, v.VolumeKey, v.Cell, "volume %s was deleted from cell %s", v.VolumeKey, v.Cell)
+	if v.IsDeleted() {
+		e = deletionEvent(v, "volume %s was deleted from cell %s, and its data is kept as %s for up to seven days",
+			v.Replaced.Volume, v.Cell, v.VolumeKey)
+	}
 	e.Actor = app.ActorFromContext(ctx)
 	return e
 }

@@ -15,6 +15,7 @@ import (
 // ApplyReport takes in a cell's new report, and requests a plan if the cell's volumes, leases or fences have changed.
 func (s *State) ApplyReport(before, after wire.CellReport) {
 	s.indexVolumes(before, after)
+	s.noteGivenWay(before, after)
 	if !slices.Equal(before.Fences, after.Fences) || !slices.EqualFunc(before.Lapses, after.Lapses, sameLapse) ||
 		!reflect.DeepEqual(before.Leases, after.Leases) || before.Snapshots != after.Snapshots ||
 		before.DiskFault.Kind != after.DiskFault.Kind {

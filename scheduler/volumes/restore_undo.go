@@ -9,16 +9,22 @@ import (
 	"lattice/app"
 )
 
-// A Swap undoes the restore of a volume.
+// A Swap undoes the restore or the deletion of a volume.
 type Swap struct {
-	Kept    app.StoredVolume // the volume that the restore set aside
+	Kept    app.StoredVolume // the volume that was set aside, with the name that it gets in Replaced
 	Current app.StoredVolume // the volume that has the name now, or the zero value
 }
 
-// PlanUndoRestore returns the swaps that bring back the volumes with these IDs. The error says why a volume can't come
-// back.
-func (vc *Controller) PlanUndoRestore(ids []string) ([]Swap, error) {
-	return planUndoRestore(vc.List(), ids)
+// PlanUndoRestore returns the swaps that bring back the volumes with these IDs. targets has the names, by ID, of those that don't get
+// their former ones. The error says why a volume can't come back.
+func (vc *Controller) PlanUndoRestore(ids []string, targets map[string]app.VolumeKey) ([]Swap, error) {
+	all := vc.WithDeleted()
+	for i, v := range all {
+		if key, hasTarget := targets[v.ID]; hasTarget && v.Replaced != nil {
+			all[i].Replaced = &app.ReplacedVolume{Volume: key, At: v.Replaced.At}
+		}
+	}
+	return planUndoRestore(all, ids)
 }
 
 func planUndoRestore(all []app.VolumeStatus, ids []string) (swaps []Swap, err error) {
@@ -34,8 +40,8 @@ func planUndoRestore(all []app.VolumeStatus, ids []string) (swaps []Swap, err er
 		v := all[i]
 		switch {
 		case v.Replaced == nil:
-			return nil, app.WithRemedies(app.Invalid("volume %s wasn't replaced by a restore", v.VolumeKey),
-				app.NewRemedy("shows those that were", "volumes"))
+			return nil, app.WithRemedies(app.Invalid("volume %s wasn't replaced by a restore, or deleted", v.VolumeKey),
+				app.NewRemedy("shows those that were", "volume", "kept"))
 		case len(v.Apps) > 0:
 			return nil, app.Conflict("volume %s is mounted by %s: remove it from there first", v.VolumeKey, v.Apps[0])
 		case v.IsLost():
@@ -48,7 +54,7 @@ func planUndoRestore(all []app.VolumeStatus, ids []string) (swaps []Swap, err er
 	}
 
 	for i, swap := range swaps {
-		at := slices.IndexFunc(all, func(v app.VolumeStatus) bool { return v.Is(swap.Kept.Replaced.Volume) })
+		at := slices.IndexFunc(all, func(v app.VolumeStatus) bool { return v.Deleted == nil && v.Is(swap.Kept.Replaced.Volume) })
 		if at < 0 {
 			continue
 		}
@@ -76,10 +82,14 @@ func (vc *Controller) UndoRestore(ctx context.Context, planned []Swap) error {
 	defer vc.cfg.WriteMu.Unlock()
 
 	var ids []string
+	targets := map[string]app.VolumeKey{}
 	for _, swap := range planned {
 		ids = append(ids, swap.Kept.ID)
+		if swap.Kept.Deleted != nil {
+			targets[swap.Kept.ID] = swap.Kept.Replaced.Volume
+		}
 	}
-	swaps, err := vc.PlanUndoRestore(ids)
+	swaps, err := vc.PlanUndoRestore(ids, targets)
 	if err != nil {
 		return err
 	}
@@ -97,7 +107,11 @@ func (vc *Controller) UndoRestore(ctx context.Context, planned []Swap) error {
 			place = swap.Current
 			c.PutVolumes = append(c.PutVolumes, swap.Current.SetAside(now))
 		}
-		c.PutVolumes = append(c.PutVolumes, swap.Kept.InPlaceOf(place))
+		back := swap.Kept.InPlaceOf(place)
+		if swap.Kept.Deleted != nil {
+			back = swap.Kept.Undeleted(swap.Current)
+		}
+		c.PutVolumes = append(c.PutVolumes, back)
 		events = append(events, volumeEvent(app.EventVolumeRolledBack, place.VolumeKey, swap.Kept.Cell,
 			"volume %s was restored from the data that was kept as %s", place.VolumeKey, swap.Kept.VolumeKey))
 	}

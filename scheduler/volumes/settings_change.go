@@ -267,7 +267,7 @@ func (s *State) CheckSettings(c app.StoreChange) error {
 	for id, v := range afterChange(changed, c.PutVolumes, nil) {
 		before, exists := s.records[id]
 		mb := s.policyAfter(c, v, false).SizeMB
-		if had := s.Policy(before).SizeMB; !exists || v.Removing || mb == 0 || (had != 0 && mb >= had) {
+		if had := s.Policy(before).SizeMB; !exists || v.Removing || v.Deleted != nil || mb == 0 || (had != 0 && mb >= had) {
 			continue
 		}
 		if bytes := s.reportOf(before).Bytes; bytes > int64(mb)<<20 {

@@ -37,6 +37,8 @@ type Cluster interface {
 	StoreID() string
 	// OnlyBrain returns the name of the brain if the cluster has no other, or else "".
 	OnlyBrain() string
+	// Accounts returns all users and named tokens.
+	Accounts() []app.Principal
 	// Cells returns all cells as seen by the planner, including missing cells that are still in use.
 	Cells() []app.Cell
 
@@ -72,6 +74,7 @@ type State struct {
 	reported    map[string]map[string]*app.ReportedVolume // by ID and cell
 	currentAt   map[string]map[string]time.Time           // the last VolumeImage.CurrentAt, by ID and cell, even if the cell has died since
 	lastBackups map[string]time.Time                      // by app.VolumeBackup.Source
+	givenWay    map[string]bool                           // by ID: the deleted volumes that have vanished from their cells
 
 	// Operations in progress, by ID. They end with the leader's term.
 	held      map[string]string           // why no instance may use the volume now
@@ -97,6 +100,7 @@ func NewState(cluster Cluster, clusterSettings app.VolumeSettings) *State {
 		clusterSettings: clusterSettings,
 		reported:        map[string]map[string]*app.ReportedVolume{},
 		currentAt:       map[string]map[string]time.Time{},
+		givenWay:        map[string]bool{},
 		held:            map[string]string{},
 		reserved:        map[string]app.StoredVolume{},
 		moves:           map[string]string{},
@@ -124,6 +128,7 @@ func (s *State) Apply(c app.StoreChange) {
 		delete(s.records, id)
 		delete(s.currentAt, id)
 		delete(s.moveEndedAt, id)
+		delete(s.givenWay, id)
 		s.changed = true
 	}
 	for _, v := range c.PutVolumes {

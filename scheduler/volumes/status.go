@@ -12,11 +12,16 @@ import (
 	"lattice/scheduler/placement"
 )
 
-// List returns all named volumes, sorted by app, name and index.
+// List returns the named volumes without the deleted ones, sorted by app, name and index.
 func (vc *Controller) List() []app.VolumeStatus { return vc.ListOf("") }
 
 // ListOf is List for the volumes of a project, or with "" of all projects.
 func (vc *Controller) ListOf(project string) []app.VolumeStatus {
+	return slices.DeleteFunc(vc.list(project), app.VolumeStatus.IsDeleted)
+}
+
+// list is ListOf with the deleted volumes.
+func (vc *Controller) list(project string) []app.VolumeStatus {
 	all := vc.statuses(func(key app.VolumeKey) bool { return project == "" || app.ProjectOf(key.Owner()) == project })
 	databases := vc.databases.Load()
 	for i, v := range all {
@@ -53,6 +58,11 @@ func (vc *Controller) statuses(isWanted func(app.VolumeKey) bool) []app.VolumeSt
 		if !isWanted(v.VolumeKey) {
 			delete(told[id], v.Cell)
 			continue
+		}
+
+		// Viewers see what a cell has yet to delete.
+		if v.Removing {
+			v.Deleted = nil
 		}
 
 		apps := usersOf(v, users())

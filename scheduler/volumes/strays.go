@@ -105,6 +105,7 @@ func (s *State) succeed(step *Step, old app.StoredVolume, cell string, found app
 	}
 	next.VolumeKey = old.VolumeKey
 	next.Replaced = nil
+	next.Deleted = nil
 
 	c := &step.Change
 	c.PutVolumes = append(c.PutVolumes, next)

@@ -2,6 +2,7 @@ package volumes
 
 import (
 	"slices"
+	"time"
 
 	"lattice/app"
 )
@@ -16,13 +17,24 @@ func (s *State) ForApp(put []app.StoredVolume, a app.App) []app.StoredVolume {
 // ForRemovedApp returns the records to write when an app is removed, and the volumes that are deleted with the app.
 // chosen selects the volumes to delete. If chosen is nil, all are kept.
 func (s *State) ForRemovedApp(name string, chosen func(app.VolumeKey) bool) (put, removed []app.StoredVolume) {
+	a := s.view().Apps[name]
 	if chosen == nil {
-		put = s.Detach(name, func(int) bool { return true })
-	} else {
-		removed = markRemoving(slices.DeleteFunc(s.volumesOf(name), func(v app.StoredVolume) bool { return !chosen(v.VolumeKey) }))
-		put = slices.Clone(removed)
+		return s.withMountsRecorded(s.Detach(name, func(int) bool { return true }), a), nil
 	}
-	return s.withMountsRecorded(put, s.view().Apps[name]), removed
+
+	put = slices.DeleteFunc(s.volumesOf(name), func(v app.StoredVolume) bool { return v.Deleted != nil || !chosen(v.VolumeKey) })
+	count := len(put)
+	put = s.withMountsRecorded(put, a)
+
+	now := time.Now()
+	for i, v := range put[:count] {
+		if isScratch := a.Origin.OneOff && v.IsAnonymous(); isScratch {
+			put[i].Removing = true
+			continue
+		}
+		put[i] = s.afterDeletion(v, nil, now)
+	}
+	return put, slices.Clone(put[:count])
 }
 
 // ToShare returns the volumes of an app that now belong to the project, because the app declares the volumes as shared.

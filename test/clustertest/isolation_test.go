@@ -164,7 +164,11 @@ func (v *victim) stored() app.StoreState {
 	must(0, os.Symlink(filepath.Join(v.Brain.DataDir, "brain", store.KeyFile), filepath.Join(dir, store.KeyFile)))(v.t)
 	s := must(store.Open(filepath.Join(dir, "brain.db")))(v.t)
 	defer s.Close()
-	return must(s.Load())(v.t)
+
+	// The kept data of deleted volumes has tests of its own.
+	state := must(s.Load())(v.t)
+	state.Volumes = slices.DeleteFunc(state.Volumes, app.StoredVolume.IsDeleted)
+	return state
 }
 
 // state returns all that zebra has, one object in each string. It leaves out what changes by itself.

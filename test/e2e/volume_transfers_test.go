@@ -87,7 +87,8 @@ func TestVolumeTransfers(t *testing.T) {
 	}
 
 	check("copy")
-	h.ltc("remove", "copy", "--volumes")
+	h.ltc("remove", "copy")
+	h.ltc("volume", "remove", "copy", "--purge", "--yes")
 
 	// What is killed in the middle leaves the volume where it was. On a slower link, the middle lasts for seconds.
 	l.run("tc", "-n", l.host(home).ns, "qdisc", "add", "dev", "eth0", "root", "tbf", "rate", "300mbit", "burst", "256k", "latency", "400ms")

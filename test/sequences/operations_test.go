@@ -56,6 +56,7 @@ func operations() []operation {
 		{name: "dashboard-form", do: (*run).saveForm},
 		{name: "dashboard-stop", do: (*run).stopProjectInDashboard},
 		{name: "dashboard-remove", possible: (*run).canRemoveProject, do: (*run).removeProject},
+		{name: "delete-data", possible: (*run).canRemoveProject, do: (*run).deleteData},
 		{name: "import", possible: (*run).canBackUp, do: (*run).importVolume},
 		{name: "settings", do: (*run).changeSettings},
 		{name: "rollback", variants: []string{"revision", "data", "name", "project"}, possible: (*run).canRollBack, do: (*run).rollBack},

@@ -85,6 +85,7 @@ var shopSteps = map[string]func(*shop) error{
 	"rescue":        (*shop).rescue,
 	"fork":          (*shop).forkOrRefresh,
 	"disaster":      (*shop).meetDisaster,
+	"delete":        (*shop).deleteShop,
 
 	"procfile":  (*shop).changeProcfile,
 	"declare":   (*shop).declare,
@@ -98,7 +99,7 @@ var shopSteps = map[string]func(*shop) error{
 // fixedShops has the steps for each number of machines.
 var fixedShops = map[int]string{
 	1: "rollback stop bad-migration restart fork backup upgrade password rewind restore fork rescue bad-page stop bad-rehearsal " +
-		"disaster import",
+		"disaster import delete",
 	3: "disaster rewind downgrade rescue domains declare run-job rollback procfile provider bad-migration undeclare down",
 }
 
@@ -270,7 +271,7 @@ func (s *shop) rollBack() error {
 func (s *shop) removeKeptVolumes() {
 	for _, v := range s.volumesOfShop() {
 		if v.App == s.db && len(v.Apps) == 0 && !v.Removing && v.State != app.VolumeSpare {
-			must(s.t, s.api.RemoveVolume(s.ctx, v.ID))
+			must(s.t, s.api.PurgeVolume(s.ctx, v.ID))
 		}
 	}
 }

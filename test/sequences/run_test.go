@@ -122,7 +122,7 @@ func (r *run) close() {
 	r.witness = newWitness() // await gives up after a violation
 	removed := r.await("the project is removed", func() bool {
 		apps, errApps := r.api.Apps(r.ctx)
-		volumes, errVolumes := r.api.Volumes(r.ctx)
+		volumes, errVolumes := r.api.VolumesWithDeleted(r.ctx)
 		forks, _ := r.api.Forks(r.ctx)
 		for _, f := range forks {
 			_ = r.api.RemoveFork(r.ctx, f.Name) // tried again
@@ -133,7 +133,7 @@ func (r *run) close() {
 
 		for _, v := range volumes {
 			if !v.Removing {
-				_ = r.api.RemoveVolume(r.ctx, v.ID) // refused until its containers have stopped
+				_ = r.api.PurgeVolume(r.ctx, v.ID) // refused until its containers have stopped
 			}
 		}
 		return errApps == nil && errVolumes == nil && len(apps)+len(volumes) == 0

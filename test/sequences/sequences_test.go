@@ -53,7 +53,7 @@ var fixedSequences = [][]string{
 		"1 host-nested checks: up protect/password protect/allow-list up variable/apply rename/up",
 		"1 project-dir project-file checks: up auto-update follow",
 		"1 namesakes: apply redirect variable/apply logs/kill pause",
-		"1 named checks: up dashboard-form dashboard-edit dashboard-stop dashboard-remove",
+		"1 named checks: up dashboard-form dashboard-edit dashboard-stop dashboard-remove delete-data",
 		"1 named project-dir snapshots checks: up fork/create fork/deploy fork/dev fork/remove",
 		"1 named checks: up overlap/up overlap/backup database/bind rename/push database/import",
 		"1 members: apply crash variable/dashboard",

@@ -173,7 +173,7 @@ export function remove(spec) {
     command: (f) => `ltc remove ${spec.name}${f.volumes ? ' --volumes' : ''}`,
     effect: (f) => {
       const kept = named(spec) ? '; its volumes are kept' : '';
-      const data = f.volumes ? ' and all data in its volumes' : kept;
+      const data = f.volumes ? '; the data in its volumes can be brought back for up to seven days' : kept;
       return `${spec.name} stops, and is deleted permanently with its settings${data}.`;
     },
     body: (f, set) =>

@@ -263,7 +263,7 @@ export function remove({ name }, done) {
     command: (f) => `ltc database remove ${name}${f.deleteData ? ' --delete-data' : ''}`,
     effect: (f) =>
       f.deleteData
-        ? `${short} stops, and all its data is deleted permanently.`
+        ? `${short} stops, and its data is deleted; you can bring it back for up to seven days.`
         : `${short} stops, but its data is kept, and a new database with the same name gets it back.`,
     body: (f, set) =>
       html`<${Checkbox} f=${f} s=${set} name="deleteData" label="Also delete its data" />

@@ -1,17 +1,19 @@
-// The data that restores, upgrades and the like have replaced, with the commands that bring it back or delete it.
-import { html } from './lib.js';
-import { inProject } from './api.js';
+// The data that was deleted or replaced, with the ways to bring it back or to delete it for good.
+import { html, useEffect } from './lib.js';
+import { call, inProject } from './api.js';
 import { mayChange } from './session.js';
-import { Copyable, Failure, Section, Table } from './ui.js';
-import { bytes, moment, shell } from './format.js';
+import { Copyable, Failure, Section, Table, ask } from './ui.js';
+import { TypedConfirmation, askJob, checkTyped, runJob } from './data-forms.js';
+import { bytes, count, moment, shell } from './format.js';
 import { usePolled } from './watched.js';
 
 const POLL_MS = 30000; // the brain asks each database
 
+/** @param {API.Remedy} remedy */
+const commandOf = (remedy) => ['ltc', ...remedy.command.map(shell)].join(' ');
+
 const Advice = ({ remedy, label }) =>
-  remedy.command
-    ? html`<${Copyable} text=${['ltc', ...remedy.command.map(shell)].join(' ')} label=${label} />`
-    : html`<div>${remedy.effect}</div>`;
+  remedy.command ? html`<${Copyable} text=${commandOf(remedy)} label=${label} />` : html`<div>${remedy.effect}</div>`;
 
 /** @param {{ k: API.KeptData }} props */
 const Choices = ({ k }) =>
@@ -25,8 +27,56 @@ const Choices = ({ k }) =>
     </div>
   </details>`;
 
-/** @param {{ k: API.KeptData }} props */
-const Row = ({ k }) =>
+/**
+ * @param {API.KeptData} k
+ * @param {() => void} done
+ */
+function bringBack(k, done) {
+  const [id, ...others] = k.volume_ids;
+  askJob({
+    title: `Bring back ${k.from}`,
+    action: 'Bring back',
+    command: commandOf(k.way_back),
+    effect: `${k.from} gets its data of ${moment(k.at)}, and the apps that use it restart; any newer data is kept.`,
+    details: others.length > 0 && `This includes ${count(others.length, 'other volume')} from the same deletion.`,
+    run: async () => {
+      await runJob(`/volumes/${encodeURIComponent(id)}/undo-restore`, { with: others }, 'cell');
+      return `${k.from} is back.`;
+    },
+    done,
+  });
+}
+
+/**
+ * @param {API.KeptData} k
+ * @param {() => void} done
+ */
+const purge = (k, done) =>
+  ask({
+    title: `Delete the data of ${k.from}`,
+    action: 'Delete permanently',
+    danger: true,
+    form: { typed: '' },
+    command: commandOf(k.delete),
+    effect: `The data that ${k.from} had until ${moment(k.at)} is deleted permanently.`,
+    body: (f, set) => html`<${TypedConfirmation} f=${f} s=${set} text=${k.from} />`,
+    run: async (f) => {
+      checkTyped(f, k.from);
+      await call('DELETE', `/volumes/${encodeURIComponent(k.volume_ids[0])}?purge=true`);
+      done();
+      return `The data of ${k.from} was deleted.`;
+    },
+  });
+
+/** @param {{ k: API.KeptData, done: () => void }} props */
+const Buttons = ({ k, done }) =>
+  html`<div>
+    <button aria-label=${'Bring back ' + k.name} onClick=${() => bringBack(k, done)}>Bring back</button>${' '}
+    <button aria-label=${'Purge ' + k.name} onClick=${() => purge(k, done)}>Purge</button>
+  </div>`;
+
+/** @param {{ k: API.KeptData, done: () => void }} props */
+const Row = ({ k, done }) =>
   html`<tr>
     <td class="wrap">
       <b>${k.name}</b>
@@ -34,19 +84,28 @@ const Row = ({ k }) =>
         Left by the ${k.origin === 'version_change' ? 'upgrade, restore or rollback' : k.origin} of
         ${k.from}${k.at && `, ${moment(k.at)}`}${k.image && `, with the data of ${k.image}`}
       </div>
-      ${mayChange() && html`<${Choices} k=${k} />`}
+      ${k.expires_at && html`<div class="muted small">Kept until ${moment(k.expires_at)}, if there is room.</div>`}
+      ${mayChange() && html`<${k.volume_ids ? Buttons : Choices} k=${k} done=${done} />`}
     </td>
     <td>${k.bytes ? bytes(k.bytes) : '–'}</td>
   </tr>`;
 
-// KeptData lists the kept data of a project, or of all projects, if there is any.
-export function KeptData({ project }) {
-  const [{ value: shown = [], error }] = usePolled(inProject('/kept-data', project), POLL_MS);
+/**
+ * KeptData lists the kept data of a project, or of all projects, if there is any. It's loaded again when the volumes change.
+ * @param {{ project?: string, volumes?: API.VolumeStatus[], loadVolumes: () => void }} props
+ */
+export function KeptData({ project, volumes = [], loadVolumes }) {
+  const [{ value: shown = [], error }, load] = usePolled(inProject('/kept-data', project), POLL_MS);
+  useEffect(load, [volumes.map((v) => v.id).join()]);
+  const done = () => {
+    load();
+    loadVolumes();
+  };
   if (!shown.length) return html`<${Failure} error=${error} />`;
 
-  return html`<${Section} title="Kept data" sub="No app uses this data any more. It stays until you delete it.">
+  return html`<${Section} title="Kept data" sub="No app uses this data any more.">
     <${Table} label="Kept data" columns=${['Data', 'Size']}>
-      ${shown.map((k) => html`<${Row} key=${k.from + k.name} k=${k} />`)}
+      ${shown.map((k) => html`<${Row} key=${k.from + k.name} k=${k} done=${done} />`)}
     <//>
   <//>`;
 }

@@ -40,5 +40,5 @@ export function ProjectData({ project }) {
     <//>
     ${hasSettings && html`<${Snapshots} project=${project} volumes=${volumes.filter(isActive)} load=${load} />`}
     ${!parent && html`<${ProjectBackups} project=${project} loadVolumes=${load} />`}
-    <${KeptData} project=${project} />`;
+    <${KeptData} project=${project} volumes=${all} loadVolumes=${load} />`;
 }

@@ -88,7 +88,7 @@ function remove(project, { apps, tasks, schedules, repository, volumes = {} }) {
     command: (form) => `ltc project remove ${project}${form.deleteData ? ' --volumes' : ''}`,
     effect: (form) =>
       form.deleteData
-        ? `${project} goes offline and its data is deleted, so that only a backup can bring it back.`
+        ? `${project} goes offline and its data is deleted; you can bring that back for up to seven days.`
         : `${project} goes offline and is removed; the data in its volumes is kept.`,
     body: (form, set) =>
       html`<${Field} f=${form} s=${set} name="name" label=${`Type ${project} to confirm`} required /> ${

@@ -27,16 +27,18 @@ const states = {
 const remove = (v, done) =>
   ask({
     title: `Delete ${name(v)}`,
-    action: 'Delete permanently',
+    action: 'Delete',
     danger: true,
     form: { typed: '' },
     command: `ltc volume remove ${v.id}`,
     effect:
-      `The volume is deleted permanently from ${v.cell}, with everything in it` +
+      `The volume is deleted from ${v.cell}, with everything in it` +
       (v.bytes ? ` (${bytes(v.bytes)})` : '') +
       (v.image ? ', its snapshots and its copies.' : '.'),
     body: (f, set) => html`<${TypedConfirmation} f=${f} s=${set} text=${name(v)} />`,
-    details: v.away && 'The cell is down, and deletes it when it comes back.',
+    details: ['SPARE', 'LOST', 'REMOVING'].includes(v.state)
+      ? "This can't be undone."
+      : 'For up to seven days, you can bring it back under Kept data.',
     run: async (f) => {
       checkTyped(f, name(v));
       await call('DELETE', volumePath(v));
@@ -186,5 +188,5 @@ export function Volumes() {
     ${!list && !error && html`<p class="muted">Loading…</p>`} ${list?.length === 0 && html`<${NoVolumes} />`}
     ${list?.length > 0 && html`<${VolumeTable} list=${list} load=${load} />`}
     ${list?.length > 500 && html`<p class="muted">The first 500 of ${list.length}.</p>`}
-    <${KeptData} />`;
+    <${KeptData} volumes=${list} loadVolumes=${load} />`;
 }
