@@ -11,10 +11,10 @@ import (
 
 // Limits and defaults of forks.
 const (
-	MaxForks       = 50 // of one project, including its previews, rehearsals and drills
-	DefaultForkTTL = 7 * 24 * time.Hour
+	MaxForks       = 50                 // of one project, including its previews, rehearsals and drills
+	DefaultForkTTL = 7 * 24 * time.Hour // from its last use
 	MinForkTTL     = time.Minute
-	FailedForkTTL  = 24 * time.Hour // how long a failed rehearsal or drill can be looked at
+	FailedForkTTL  = 24 * time.Hour // the same for a failed rehearsal or drill
 
 	DefaultForkSleep   = 15 * time.Minute
 	DevForkSleep       = time.Minute // 'ltc dev' keeps the fork awake while it runs
@@ -45,11 +45,16 @@ type Fork struct {
 	CreatedAt time.Time `json:"created_at"`
 	ExpiresAt time.Time `json:"expires_at,omitzero"` // when the fork is deleted with its data; zero: never
 
+	// FixedExpiry means that somebody has chosen ExpiresAt. Otherwise, each use of the fork postpones it.
+	FixedExpiry bool `json:"fixed_expiry,omitempty"`
+
 	// BasicAuth protects all routes, before any password of their own. It has the form of RouteOptions.BasicAuth.
 	// It's empty for a public fork.
 	BasicAuth []string `json:"basic_auth,omitempty" secret:"password"`
 
-	ReplacedSecrets []string `json:"replaced_secrets,omitempty"` // the sorted keys of ForkSettings.Secrets; deploys leave these alone
+	// ReplacedSecrets has the sorted keys of ForkSettings.Secrets, and the secrets that had a copy of a credential which differs in the
+	// fork. Deploys leave these alone.
+	ReplacedSecrets []string `json:"replaced_secrets,omitempty"`
 
 	Data    []ForkedData `json:"data,omitempty"`     // what was copied
 	LeftOut []string     `json:"left_out,omitempty"` // what the parent has and the fork doesn't, as phrases
@@ -89,6 +94,14 @@ func (f *Fork) IsOpen() bool { return f.State == ForkStarting || f.State == Fork
 
 // IsSettled reports whether the brain has finished working on the fork.
 func (f *Fork) IsSettled() bool { return f.State == ForkReady || f.State == ForkFailed }
+
+// Lifetime returns how long the fork lasts after its last use, unless it has a FixedExpiry or none.
+func (f *Fork) Lifetime() time.Duration {
+	if f.Purpose == ForkRehearsal || f.Purpose == ForkDrill {
+		return FailedForkTTL
+	}
+	return DefaultForkTTL
+}
 
 // IsRemoved reports whether f, which may be nil, only reserves a name.
 func (f *Fork) IsRemoved() bool { return f != nil && f.State == ForkRemoved }
@@ -162,15 +175,19 @@ type ForkRequest struct {
 
 // A ForkChange has the settings of a fork that can change later. Nil fields stay as they are, or get their defaults.
 type ForkChange struct {
-	TTL    *Duration     `json:"ttl,omitempty"`    // from now until the fork expires; 0: never; 7 days by default
+	TTL    *Duration     `json:"ttl,omitempty"`    // from now until the fork expires, even if it's in use; 0: never
 	Public *bool         `json:"public,omitempty"` // its routes have no password
 	Allow  *[]EgressRule `json:"allow,omitempty"`  // its outgoing connections; by default, those in the parent's settings for forks
 
+	DefaultTTL  bool `json:"default_ttl,omitempty"`  // it expires 7 days after its last use, like a new fork without a TTL
 	NewPassword bool `json:"new_password,omitempty"` // replace its password, and end its visitors' logins
 }
 
-// Validate returns an ErrInvalid if the TTL is too short.
+// Validate returns an ErrInvalid if the TTL is too short, or ambiguous.
 func (c ForkChange) Validate() error {
+	if c.DefaultTTL && c.TTL != nil {
+		return Invalid("a fork has one lifetime: leave out either ttl or default_ttl")
+	}
 	if ttl := time.Duration(valueOrZero(c.TTL)); ttl != 0 && ttl < MinForkTTL {
 		return Invalid("a fork can't expire after %s: use %s or more, or never", ttl, MinForkTTL)
 	}
@@ -198,6 +215,9 @@ type ForkStatus struct {
 type ForkSettings struct {
 	// Variables has the sorted names of the variables that differ in forks. The brain keeps their values elsewhere.
 	Variables []string `json:"variables,omitempty"`
+
+	// Share names the variables whose generated values forks keep, because the data needs them. Forks get new ones for all others.
+	Share []string `json:"share,omitempty"`
 
 	// Secrets maps the name of a secret to another secret of the project, whose content it has in forks.
 	Secrets map[string]string `json:"secrets,omitempty"`
@@ -243,15 +263,15 @@ type PreviewSettings struct {
 
 // Validate returns an ErrInvalid unless s can be stored.
 func (s ForkSettings) Validate() error {
-	if max(len(s.Scrub), len(s.Skip), len(s.Allow), len(s.Previews.Branches), len(s.Secrets)) > maxForkSettings {
-		return Invalid("the settings for forks have too many commands, volumes, secrets, rules or patterns: use at most %d of each",
+	if max(len(s.Scrub), len(s.Skip), len(s.Allow), len(s.Previews.Branches), len(s.Secrets), len(s.Share)) > maxForkSettings {
+		return Invalid("the settings for forks have too many commands, volumes, variables, secrets, rules or patterns: use at most %d of each",
 			maxForkSettings)
 	}
 	if n := s.Previews.Max; n < 0 || n > MaxForks {
 		return Invalid("a project can't have %d previews: use 1 to %d", n, MaxForks)
 	}
 
-	for _, text := range slices.Concat(s.Skip, s.Previews.Branches) {
+	for _, text := range slices.Concat(s.Skip, s.Share, s.Previews.Branches) {
 		if text == "" || len(text) > MaxPathBytes || slices.ContainsFunc([]rune(text), isControl) {
 			return Invalid("invalid name %s in the settings for forks: use 1 to %d printable characters", quote(text), MaxPathBytes)
 		}
@@ -279,6 +299,7 @@ type ForkSettingsChange struct {
 
 	Scrub    *[]AppCommand    `json:"scrub,omitempty"`    // replaces all commands
 	Skip     *[]string        `json:"skip,omitempty"`     // replaces the list
+	Share    *[]string        `json:"share,omitempty"`    // replaces the list
 	Allow    *[]EgressRule    `json:"allow,omitempty"`    // replaces all rules
 	Previews *PreviewSettings `json:"previews,omitempty"` // replaces all settings for previews
 	Rehearse *bool            `json:"rehearse,omitempty"` // see ForkSettings
@@ -299,6 +320,7 @@ func (c ForkSettingsChange) Apply(s ForkSettings) ForkSettings {
 
 	s.Scrub = *cmp.Or(c.Scrub, &s.Scrub)
 	s.Skip = *cmp.Or(c.Skip, &s.Skip)
+	s.Share = *cmp.Or(c.Share, &s.Share)
 	s.Allow = *cmp.Or(c.Allow, &s.Allow)
 	s.Previews = *cmp.Or(c.Previews, &s.Previews)
 	s.Rehearse = *cmp.Or(c.Rehearse, &s.Rehearse)

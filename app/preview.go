@@ -42,7 +42,7 @@ const (
 // A PreviewRequest asks for the fork of a branch, in order to deploy to it.
 type PreviewRequest struct {
 	Branch string   `json:"branch"`        // need not match a pattern, or exist in a repository
-	TTL    Duration `json:"ttl,omitempty"` // from now until the preview expires; 0: 7 days
+	TTL    Duration `json:"ttl,omitempty"` // from now until the preview expires; 0: 7 days after its last use
 
 	// NeedsApps refuses the request unless the preview starts with its parent's apps, because no files will be deployed.
 	NeedsApps bool `json:"needs_apps,omitempty"`

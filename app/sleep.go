@@ -110,12 +110,18 @@ type SleepStatus struct {
 // Parts of SleepStatus.UsedBy. Cells of other versions report them too, so they must not change.
 const (
 	UseThroughRouter = "a request or connection through a router"
+	UseBySession     = "a session"
 	UseStillOpen     = " that is still open" // may follow any connection
 )
 
 // WasUsedThroughRouter reports whether the instance's last use came through a router.
 func (s SleepStatus) WasUsedThroughRouter() bool {
 	return s.UsedBy == UseThroughRouter || s.UsedBy == UseThroughRouter+UseStillOpen
+}
+
+// WasUsedByAPerson reports whether the instance's last use was a visit or a session, rather than the work of another container.
+func (s SleepStatus) WasUsedByAPerson() bool {
+	return s.WasUsedThroughRouter() || s.UsedBy == UseBySession
 }
 
 // StopsWhenIdle reports whether the instance may be stopped for sleep, in which case the cell answers no connection

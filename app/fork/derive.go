@@ -2,7 +2,6 @@ package fork
 
 import (
 	"encoding/json"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -100,20 +99,33 @@ func renamed(p app.Project, a app.App) app.App {
 	return a
 }
 
-// WithVariables returns a with other values for those of the variables that it has.
+// WithVariables returns a with other values for those of the variables that it or its hooks have.
 func WithVariables(a app.App, values map[string]string) app.App {
 	if a.Declared != nil { // deploys do the same, so it's no change by hand
+		declared := WithVariables(app.App{Spec: a.Declared.Spec, Scale: a.Declared.Scale}, values)
 		a.Declared = new(*a.Declared)
-		a.Declared.Spec = WithVariables(app.App{Spec: a.Declared.Spec}, values).Spec
+		a.Declared.Spec = declared.Spec
+		a.Declared.Scale = declared.Scale
 	}
 
-	a.Env = maps.Clone(a.Env)
-	for name := range a.Env {
-		if value, differs := values[name]; differs {
-			a.Env[name] = value
+	a.Env = withValues(a.Env, values)
+	for _, hooks := range []*[]app.Hook{&a.PreStart, &a.PostStart, &a.PreStop, &a.PreSnapshot} {
+		*hooks = slices.Clone(*hooks)
+		for i, h := range *hooks {
+			(*hooks)[i].Env = withValues(h.Env, values)
 		}
 	}
 	return a
+}
+
+func withValues(env, values map[string]string) map[string]string {
+	env = maps.Clone(env)
+	for name := range env {
+		if value, differs := values[name]; differs {
+			env[name] = value
+		}
+	}
+	return env
 }
 
 // Service returns the fork's version of a service of its parent. A service outside the project loses its credentials, and isOwn is false.
@@ -167,18 +179,4 @@ func ForScrub(p app.Project, apps []app.App, commands []app.AppCommand) (needed 
 		}
 	}
 	return needed, nil
-}
-
-// AddressNotes warns of the variables of a fork's apps that have a URL at one of its parent's public hosts. The fork can't connect there,
-// but its visitors' browsers can.
-func AddressNotes(p app.Project, apps []app.App, hosts []string) (notes []string) {
-	for _, a := range apps {
-		for _, name := range slices.Sorted(maps.Keys(a.Env)) {
-			if slices.ContainsFunc(hosts, func(host string) bool { return strings.Contains(a.Env[name], "//"+host) }) {
-				notes = append(notes, fmt.Sprintf("the variable %s of %s has an address of %s, and may send visitors there: "+
-					"give new forks another value with 'ltc fork settings %[3]s --env %[1]s=VALUE'", name, a.Name, p.Fork.Parent))
-			}
-		}
-	}
-	return notes
 }

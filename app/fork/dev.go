@@ -9,6 +9,9 @@ import (
 	"lattice/app"
 )
 
+// timeToReconnect is how long cells may take to report to a new leader.
+const timeToReconnect = time.Minute
+
 // DevFork returns who's dev fork of parent among projects. A name proves nothing: anybody may have chosen it, and a new user may have
 // the name of one who has left.
 func DevFork(who app.Principal, parent string, projects []app.Project) (_ app.Project, found bool) {
@@ -29,14 +32,6 @@ func DevNames(parent, user string) []string {
 		names = append(names, GeneratedName(parent, "dev"+strconv.Itoa(n)+"-"+user))
 	}
 	return names
-}
-
-// Renewed returns when a dev fork expires that is used again now. The zero time means never.
-func Renewed(expiry, now time.Time) time.Time {
-	if next := now.Add(app.DefaultForkTTL); !expiry.IsZero() && expiry.Before(next) {
-		return next
-	}
-	return expiry
 }
 
 // DevParent returns the project to fork for a directory that is deployed as name. project is the one that the user or an earlier deploy
@@ -80,8 +75,6 @@ func MainApp(name string, apps []app.Status) (main app.App, found bool) {
 // CheckNotLost returns an ErrConflict if an app of the fork name needs one of volumes that is lost, as after a restore of the cluster.
 // Only the user may give up such data, because its disk or its cell may come back. leading is the age of the leader's term.
 func CheckNotLost(name string, volumes []app.VolumeStatus, leading time.Duration) error {
-	const timeToReconnect = time.Minute
-
 	for _, v := range volumes {
 		isExpected := v.CellUnavailable && leading < timeToReconnect
 		if !v.IsLost() || len(v.Apps) == 0 || isExpected {
@@ -128,6 +121,8 @@ func MountsOf(project string, apps []app.Status, dir string) (m HostMounts) {
 	m.Paths = slices.Compact(m.Paths)
 	return m
 }
+
+func sortedSet(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }
 
 // Beside returns a path for a second checkout of dir that none of the mounts contains.
 func (m HostMounts) Beside(dir string) string {

@@ -46,19 +46,6 @@ func TestDevNamesSuitLimitedUsers(t *testing.T) {
 	}
 }
 
-func TestRenewed(t *testing.T) {
-	now := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
-	for expiry, want := range map[time.Time]time.Time{
-		{}:                   {},
-		now.Add(time.Hour):   now.AddDate(0, 0, 7),
-		now.AddDate(0, 1, 0): now.AddDate(0, 1, 0),
-	} {
-		if got := Renewed(expiry, now); !got.Equal(want) {
-			t.Errorf("%v: got %v, want %v", expiry, got, want)
-		}
-	}
-}
-
 func statusesNamed(names string) (all []app.Status) {
 	for name := range strings.FieldsSeq(names) {
 		all = append(all, app.Status{App: app.App{Name: name}})

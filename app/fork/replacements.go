@@ -2,6 +2,7 @@ package fork
 
 import (
 	"cmp"
+	"encoding/json"
 	"maps"
 	"regexp"
 	"slices"
@@ -17,15 +18,20 @@ const minSecretBytes = 8
 var (
 	secretName   = regexp.MustCompile(`(?i)PASS|PWD|SECRET|TOKEN|KEY|SALT|CREDENTIAL|DSN`)
 	variableName = regexp.MustCompile(`\w+`)
+	jsonString   = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
+	needsNoQuote = regexp.MustCompile(`^[\w.+/=-]*[A-Za-z][\w.+/=-]*$`)
 )
 
-// Replacements swap the parent's values for the fork's, for each variable that differs in forks. A deploy does that for files.
-// Replacements cover values that were derived earlier or copied by hand, such as a URL with a password.
+// Replacements swap the parent's values for the fork's: the variables that differ in forks, the credentials that Lattice has made, and
+// public URLs. They cover values that were derived earlier or copied by hand, such as a URL with a password.
 // The zero value replaces nothing.
 type Replacements struct {
-	values  map[string]string   // for forks, by name
-	former  map[string][]string // the parent's values, by name
-	secrets *strings.Replacer   // nil in the zero value
+	values      map[string]string   // for forks, by name
+	former      map[string][]string // the parent's values, by name
+	whole       []string            // the values of the parent's own and remembered variables
+	credentials map[string]string   // the fork's, by the parent's
+	urls        origins
+	secrets     *strings.Replacer // nil in the zero value
 }
 
 // NewReplacements returns the replacements for a parent with these variables and apps. values are those for forks, by name.
@@ -39,10 +45,12 @@ func NewReplacements(vars app.ProjectVariables, apps []app.App, values map[strin
 
 	for name, v := range vars.Values {
 		add(name, v.Value)
+		r.whole = append(r.whole, v.Value)
 	}
 	for _, remembered := range vars.Remembered {
 		for _, v := range remembered.Values {
 			add(v.Name, v.Value)
+			r.whole = append(r.whole, v.Value)
 		}
 	}
 	for _, a := range apps {
@@ -51,23 +59,44 @@ func NewReplacements(vars app.ProjectVariables, apps []app.App, values map[strin
 		}
 	}
 
-	r.secrets = r.replacer(func(name, value string) bool { return secretName.MatchString(name) && len(value) >= minSecretBytes })
+	return r.WithCredentials(nil)
+}
+
+// WithCredentials returns r with more credentials of the fork, by those of its parent. These are replaced in any text.
+func (r Replacements) WithCredentials(own map[string]string) Replacements {
+	r.credentials = maps.Collect(maps.All(r.credentials))
+	maps.Copy(r.credentials, own)
+	r.secrets = newReplacer(r.secretPairs())
 	return r
 }
 
-// replacer replaces the selected values of the parent. It leaves the fork's alone, even if they contain the parent's.
-func (r Replacements) replacer(selected func(name, value string) bool) *strings.Replacer {
-	var pairs [][2]string
+// secretPairs returns each of the parent's secrets with the fork's.
+func (r Replacements) secretPairs() (pairs [][2]string) {
+	for _, value := range slices.Sorted(maps.Keys(r.credentials)) {
+		if len(value) >= minSecretBytes {
+			pairs = append(pairs, [2]string{value, r.credentials[value]})
+		}
+	}
+	return append(pairs, r.pairs(func(name, value string) bool { return secretName.MatchString(name) && len(value) >= minSecretBytes })...)
+}
+
+// pairs returns the selected values of the parent's variables, each with the fork's.
+func (r Replacements) pairs(selected func(name, value string) bool) (pairs [][2]string) {
 	for _, name := range slices.Sorted(maps.Keys(r.former)) {
-		own := r.values[name]
 		for _, value := range r.former[name] {
-			if !selected(name, value) {
-				continue
+			if selected(name, value) {
+				pairs = append(pairs, [2]string{value, r.values[name]})
 			}
-			pairs = append(pairs, [2]string{value, own})
-			if strings.Contains(own, value) {
-				pairs = append(pairs, [2]string{own, own})
-			}
+		}
+	}
+	return pairs
+}
+
+// newReplacer replaces the first value of each pair by the second. It leaves the second alone, even if that contains the first.
+func newReplacer(pairs [][2]string) *strings.Replacer {
+	for _, pair := range pairs {
+		if own := pair[1]; strings.Contains(own, pair[0]) {
+			pairs = append(pairs, [2]string{own, own})
 		}
 	}
 
@@ -79,19 +108,48 @@ func (r Replacements) replacer(selected func(name, value string) bool) *strings.
 	return strings.NewReplacer(list...)
 }
 
-// InText returns text with the fork's secrets in place of the parent's. Other values, such as "production", could be there by chance.
-func (r Replacements) InText(text string) string {
+// InText returns text with the fork's secrets and URLs in place of the parent's. Other values, such as "production", could be there by
+// chance.
+func (r Replacements) InText(text string) string { return r.urls.replace(r.withOwnSecrets(text)) }
+
+// HasSecret reports whether text has a secret of the parent that differs in the fork.
+func (r Replacements) HasSecret(text string) bool { return r.withOwnSecrets(text) != text }
+
+// IsVariable reports whether text is the whole value of one of the parent's variables. A deploy gets the fork's value for that by itself.
+func (r Replacements) IsVariable(text string) bool { return slices.Contains(r.whole, text) }
+
+func (r Replacements) withOwnSecrets(text string) string {
 	if r.secrets == nil {
 		return text
 	}
 	return r.secrets.Replace(text)
 }
 
+// InJSON is InText for each string in a JSON document.
+func (r Replacements) InJSON(document []byte) []byte {
+	return jsonString.ReplaceAllFunc(document, func(literal []byte) []byte {
+		var text string
+		if json.Unmarshal(literal, &text) != nil || r.InText(text) == text {
+			return literal
+		}
+		own, _ := json.Marshal(r.InText(text)) // a string can't fail
+		return own
+	})
+}
+
+// InSource returns the stored files of a release with the fork's credentials and URLs, unless those could break their syntax. Values that
+// users have chosen stay, because they may also be the name of an image or a service. It doesn't modify s.
+func (r Replacements) InSource(s app.ReleaseSource) app.ReleaseSource {
+	plain := maps.Clone(r.credentials)
+	maps.DeleteFunc(plain, func(_, own string) bool { return !needsNoQuote.MatchString(own) })
+	return redact.Rewrite(s, Replacements{urls: r.urls}.WithCredentials(plain).InText)
+}
+
 // InApp is InText for all of an app's variables and commands, including those of its checks and hooks. It doesn't modify a.
 func (r Replacements) InApp(a app.App) app.App { return redact.Rewrite(a, r.InText) }
 
-// Variables returns the parent's variables for the fork p, without the remembered values of those that differ. A variable of the project
-// that had a copy of a secret becomes app.Variable.OfFork.
+// Variables returns the parent's variables for the fork p. A value that had a copy of something that differs becomes a variable of the
+// project with app.Variable.OfFork, because the shell and the files of later deploys still have that copy.
 func (r Replacements) Variables(p app.Project, parent app.ProjectVariables) app.ProjectVariables {
 	vars := parent.Clone()
 	for name, v := range vars.Values {
@@ -104,10 +162,34 @@ func (r Replacements) Variables(p app.Project, parent app.ProjectVariables) app.
 
 	clear(vars.Remembered)
 	for set, remembered := range parent.Remembered {
-		remembered.Values = r.remembered(remembered.Values)
-		vars.Remembered[SetName(p, set)] = remembered
+		own := r.remembered(remembered.Values)
+		vars.Remembered[SetName(p, set)] = app.Remembered{Values: own, Unset: remembered.Unset}
+		for _, v := range own {
+			original := remembered.Values[slices.IndexFunc(remembered.Values, v.IsLike)]
+			if _, isSet := vars.Values[v.Name]; !isSet && r.isOnlyCopy(original, parent) {
+				v.From = ""
+				v.File = ""
+				v.Line = ""
+				v.Replaces = ""
+				v.OfFork = true
+				vars.Values[v.Name] = v
+			}
+		}
 	}
 	return vars
+}
+
+// isOnlyCopy reports whether a remembered value spells out something that differs in the fork, and its name has no other value.
+func (r Replacements) isOnlyCopy(v app.Variable, parent app.ProjectVariables) bool {
+	isNamesake := func(other app.Variable) bool { return other.Name == v.Name && other.Value != v.Value }
+	for _, remembered := range parent.Remembered {
+		if slices.ContainsFunc(remembered.Values, isNamesake) {
+			return false
+		}
+	}
+
+	written := cmp.Or(v.Line, v.Value)
+	return r.InText(written) != written && len(v.Value) <= app.MaxVariableBytes
 }
 
 // remembered returns the fork's version of the remembered values of a set.
@@ -115,6 +197,9 @@ func (r Replacements) remembered(parent []app.Variable) (own []app.Variable) {
 	madeFrom := map[string][]string{} // by name: the variables that differ, and that its definition uses, also through others
 	for _, v := range parent {        // a definition comes after those that it refers to
 		if _, differs := r.values[v.Name]; differs {
+			if v.File != "" { // a service gets the variable because its env_file has that name
+				own = append(own, NameOnly(v))
+			}
 			continue
 		}
 
@@ -124,16 +209,24 @@ func (r Replacements) remembered(parent []app.Variable) (own []app.Variable) {
 			if _, differs := r.values[name]; differs {
 				madeFrom[v.Name] = append(madeFrom[v.Name], name)
 			}
-			madeFrom[v.Name] = slices.Compact(slices.Sorted(slices.Values(madeFrom[v.Name])))
+			madeFrom[v.Name] = sortedSet(madeFrom[v.Name])
 		}
 
-		used := r.replacer(func(name, _ string) bool { return slices.Contains(madeFrom[v.Name], name) })
+		used := newReplacer(r.pairs(func(name, _ string) bool { return slices.Contains(madeFrom[v.Name], name) }))
 		v.Value = r.InText(used.Replace(v.Value))
 		v.Replaces = r.InText(used.Replace(v.Replaces))
 		v.Line = r.InText(v.Line)
 		own = append(own, v)
 	}
 	return own
+}
+
+// NameOnly returns what a fork remembers of a value in an env file if it has another value for that name.
+func NameOnly(v app.Variable) app.Variable {
+	v.Value = ""
+	v.Line = ""
+	v.Replaces = ""
+	return v
 }
 
 // HasReplaced reports whether p is a fork that has its own content for a secret. A deploy's files would bring the parent's back.

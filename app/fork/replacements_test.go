@@ -62,3 +62,38 @@ func TestReplacementsReachChecksAndHooks(t *testing.T) {
 		t.Error("the parent's hook has changed")
 	}
 }
+
+func TestCredentialsAreReplacedWhereTheyWereCopied(t *testing.T) {
+	const parents, own = "parents-password", "own-password"
+	parent := app.ProjectVariables{Remembered: map[string]app.Remembered{"shop": {Values: []app.Variable{
+		{Name: "STRIPE_KEY", File: "app.env", Value: "live", Replaces: "committed"},
+		{Name: "PASTED", File: ".env", Value: "db://" + parents, From: "laptop:/shop"},
+		{Name: "TWICE", File: "a.env", Value: "a://" + parents},
+		{Name: "TWICE", File: "b.env", Value: "b://other"},
+	}}}}
+	r := NewReplacements(parent, nil, map[string]string{"STRIPE_KEY": "test"})
+	r = r.WithCredentials(map[string]string{parents: own, "parents-token": `a: "b"`})
+
+	vars := r.Variables(stagingOfShop(), parent)
+	source := r.InSource(app.ReleaseSource{Files: []app.SourceFile{{Content: parents + " parents-token"}}})
+	for _, c := range [][2]string{
+		{asJSON(vars.Remembered["staging"].Values[0]), `{"name":"STRIPE_KEY","file":"app.env"}`},
+		{asJSON(vars.Values), `{"PASTED":{"name":"PASTED","value":"db://own-password","of_fork":true}}`},
+		{vars.Remembered["staging"].Values[2].Value, "a://" + own},
+		{source.Files[0].Content, own + " parents-token"},
+		{string(r.InJSON([]byte(`{"n": 1e400, "t": ["\u0070arents-token"]}`))), `{"n": 1e400, "t": ["a: \"b\""]}`},
+	} {
+		if c[0] != c[1] {
+			t.Errorf("got %s, want %s", c[0], c[1])
+		}
+	}
+}
+
+func TestVariablesOfHooksAreReplacedByName(t *testing.T) {
+	var web app.App
+	web.PreStart = []app.Hook{{Env: map[string]string{"STAGE": "live"}}}
+	own := WithVariables(web, map[string]string{"STAGE": "test", "OTHER": "1"})
+	if got := asJSON([]any{own.PreStart[0].Env, web.PreStart[0].Env}); got != `[{"STAGE":"test"},{"STAGE":"live"}]` {
+		t.Errorf("got %s", got)
+	}
+}

@@ -209,11 +209,3 @@ func TestForScrub(t *testing.T) {
 		t.Errorf("a command for a missing app gives %v", err)
 	}
 }
-
-func TestAddressNotes(t *testing.T) {
-	env := map[string]string{"API": "https://example.com/api?key=hush", "FROM": "shop@example.com"}
-	notes := AddressNotes(stagingOfShop(), []app.App{{Name: "web.staging", Spec: app.Spec{Env: env}}}, []string{"example.com"})
-	if len(notes) != 1 || !strings.Contains(notes[0], "--env API=") || strings.Contains(notes[0], "hush") {
-		t.Errorf("got %q", notes)
-	}
-}

@@ -13,6 +13,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"lattice/app"
+	"lattice/app/fork"
 	"lattice/app/provided"
 	"lattice/internal/lazy"
 	"lattice/internal/safefs"
@@ -217,6 +218,14 @@ func (r *resolver) readServiceFile(entry types.EnvFile, lookup lookupFunc) (map[
 	}
 
 	isRemembered := r.recall(&f)
+	for name := range f.values {
+		if v := r.Own[name]; v.OfFork && !IsOption(name) {
+			f.values[name] = v.Value
+			r.found[name] = true
+			r.passForeign(v)
+		}
+	}
+
 	isUnknown := err != nil && !isRemembered
 	if isUnknown {
 		r.use.Missing = appendNew(r.use.Missing, f.path)
@@ -298,8 +307,12 @@ func (r *resolver) read(f *envFile) (err error) {
 
 // remember adds v to the values that later deploys can recall.
 func (r *resolver) remember(v app.Variable) {
-	if _, isForced := r.forced[v.Name]; isForced { // a fork doesn't keep its parent's value
-		return
+	// A fork doesn't keep its parent's value. But a service only gets the fork's while the name is known to be in its env_file.
+	if _, isForced := r.forced[v.Name]; isForced {
+		if !r.Own[v.Name].OfFork {
+			return
+		}
+		v = fork.NameOnly(v)
 	}
 	r.use.Taken = append(slices.DeleteFunc(r.use.Taken, v.IsLike), v)
 }

@@ -73,6 +73,8 @@ func reportForks(e *apply.Env, d *plan.Deployment, state apply.State) {
 // describeExpiry says when a fork ends, as the rest of a sentence about it.
 func describeExpiry(f app.Fork) string {
 	switch {
+	case !f.ExpiresAt.IsZero() && !f.FixedExpiry:
+		return "is deleted with its data after " + human.Count(int(f.Lifetime().Hours()/24), "day") + " without use"
 	case !f.ExpiresAt.IsZero():
 		return "is deleted with its data in " + human.Age(max(time.Until(f.ExpiresAt), 0))
 	case f.Purpose == app.ForkPreview:

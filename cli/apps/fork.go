@@ -45,8 +45,8 @@ func newForkAdd(st *cmdutil.Streams) *cobra.Command {
 		Long: `Create the project FORK with the apps, variables, secrets and current data of PARENT, and print its URLs.
 Volumes with snapshots share their blocks with the parent's; other data is copied.
 
-A fork's routes have a password. It sleeps when idle, and expires after 7 days. If you are limited to
-projects, it's called FORK-PARENT.`,
+A fork's routes have a password. It sleeps when idle, and expires after 7 days without use. If you are
+limited to projects, it's called FORK-PARENT.`,
 		Example: st.Program + " fork add shop test\n" + st.Program + " fork add shop staging --ttl never --allow 192.0.2.7:443\n" +
 			st.Program + " fork add shop yesterday --backup latest",
 		Args: cmdutil.RangeArgs(2, 2, "a PARENT project and a name for the FORK"),
@@ -77,7 +77,14 @@ func forkSourceFlags(cmd *cobra.Command, s *app.ForkSource) {
 
 func forkChangeFlags(cmd *cobra.Command, c *app.ForkChange) {
 	fl := cmd.Flags()
-	fl.Func("ttl", "delete the fork after `DURATION`, such as 12h or 30d, or never", func(text string) (err error) {
+	const usage = "delete the fork after `DURATION`, such as 12h or 30d, or never; default means after 7 days without use"
+	fl.Func("ttl", usage, func(text string) (err error) {
+		c.TTL = nil
+		c.DefaultTTL = text == "default"
+		if c.DefaultTTL {
+			return nil
+		}
+
 		var ttl cmdutil.LongDuration
 		if text != "never" {
 			err = ttl.Set(text)
@@ -153,7 +160,11 @@ func printFork(st *cmdutil.Streams, f app.ForkStatus, out cmdutil.Format) error 
 
 	addRows(&t, "Data", forkData(f))
 	addRows(&t, "Outgoing", rulesText(f.Allow))
-	addRows(&t, "Expires", forkExpiry(f))
+	expiry := forkExpiry(f)
+	if !f.ExpiresAt.IsZero() && !f.FixedExpiry {
+		expiry += ", unless it's used"
+	}
+	addRows(&t, "Expires", expiry)
 	addRows(&t, "Left out", f.LeftOut...)
 	t.Write(st.Out)
 

@@ -31,7 +31,7 @@ func newPreviewDeploy(st *cmdutil.Streams) *cobra.Command {
 		Short: "Create or update the preview of a branch, such as from CI",
 		Long: `Create the preview of BRANCH unless it exists, deploy DIR to it as 'deploy' would, and print its URLs. DIR is
 the current directory by default. Apps that get an --image aren't built. The preview expires 7 days after
-its last deploy, and BRANCH needn't match a pattern.`,
+its last use, and BRANCH needn't match a pattern.`,
 		Example: st.Program + " fork preview deploy shop feature/cart --image web=cluster/shop/web:4f2a1c --output json\n" +
 			st.Program + " fork preview deploy shop pr-17 --from-release --image web=ghcr.io/team/shop:pr-17",
 		Args: cmdutil.RangeArgs(2, 3, "a PROJECT and a BRANCH"),
@@ -47,7 +47,7 @@ its last deploy, and BRANCH needn't match a pattern.`,
 		return nil
 	})
 	fl.BoolVar(&d.request.NoFiles, "from-release", false, "start from the project's apps instead of files; needs 'preview enable --data'")
-	fl.Func("ttl", "delete the preview after `DURATION` without a deploy (default: 7d)", d.ttl.Set)
+	fl.Func("ttl", "delete the preview after `DURATION` without a deploy (default: 7 days without use)", d.ttl.Set)
 	d.out = cmdutil.FormatFlag(cmd)
 
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
@@ -117,6 +117,10 @@ func (d *previewDeployCmd) report(ctx context.Context, project string) error {
 		return d.out.Encode(d.st.Out, p)
 	}
 	d.st.Success(p.Fork, "%s", strings.Join(append([]string{"The preview of " + p.Branch + " is ready."}, p.URLs...), "\n"))
-	d.st.Info("It expires at %s. '%s fork show %s' shows its login.", cmdutil.LocalTime(p.ExpiresAt), d.st.Program, p.Fork)
+	expiry := cmdutil.LocalTime(p.ExpiresAt)
+	if d.ttl == 0 {
+		expiry += " unless it's used"
+	}
+	d.st.Info("It expires at %s. '%s fork show %s' shows its login.", expiry, d.st.Program, p.Fork)
 	return nil
 }

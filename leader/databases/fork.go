@@ -35,9 +35,10 @@ func (m *Manager) IsCopy(name string) bool {
 	return rec.IsCopy
 }
 
-// Fork gives the new fork p the records of the databases among its apps, which don't exist yet. In an empty fork, the databases get new
-// passwords, which the result has. It modifies apps.
-func (m *Manager) Fork(ctx context.Context, p app.Project, apps []app.App) ([]app.App, error) {
+// Fork gives the new fork p the records of the databases among its apps, which don't exist yet, and returns the apps with logins. In an
+// empty fork, the databases lose the settings that were made by hand.
+func (m *Manager) Fork(ctx context.Context, p app.Project, apps []app.App, logins ForkLogins) ([]app.App, error) {
+	apps = logins.Apply(apps)
 	for i, a := range apps {
 		if !a.IsDatabase() {
 			continue
@@ -48,12 +49,17 @@ func (m *Manager) Fork(ctx context.Context, p app.Project, apps []app.App) ([]ap
 			return nil, err
 		}
 
-		rec := record{Template: parent.Template, Variables: parent.Variables, Versions: parent.Versions[:1], Bindings: map[string]binding{}}
+		variables, hasLogin := logins.variables[a.Name]
+		if !hasLogin {
+			return nil, errBusy(parent.status.App.Name)
+		}
+
+		rec := record{Template: parent.Template, Variables: variables, Versions: parent.Versions[:1], Bindings: map[string]binding{}}
 		for client, b := range parent.Bindings {
 			rec.Bindings[fork.Rename(p, client)] = b
 		}
 		if p.Fork.Source.Empty {
-			if apps[i], rec.Variables, err = m.withNewPassword(ctx, parent, a); err != nil {
+			if apps[i], err = m.fromTemplate(ctx, parent, a, variables); err != nil {
 				return nil, err
 			}
 		}
@@ -92,23 +98,19 @@ func (m *Manager) loadSettled(name string) (service, error) {
 	return s, err
 }
 
-// withNewPassword stores new credentials for a, and returns its template's app with them and with the image of a.
-func (m *Manager) withNewPassword(ctx context.Context, parent service, a app.App) (app.App, map[string]string, error) {
-	variables, err := parent.template.Generate(nil)
-	if err != nil {
-		return a, nil, err
-	}
+// fromTemplate stores the template's credentials for a, and returns the template's app with the image of a.
+func (m *Manager) fromTemplate(ctx context.Context, parent service, a app.App, variables map[string]string) (app.App, error) {
 	fresh, appErr := parent.template.App(ctx, a.Name, parent.Versions[0].DatabaseVersion, variables)
 	own, serviceErr := parent.template.Service(a.Name, variables)
 	content, err := json.Marshal(own.ServiceSpec)
 	if err := cmp.Or(appErr, serviceErr, err); err != nil {
-		return a, nil, err
+		return a, err
 	}
 
 	fresh.Spec = fresh.Spec.WithResolved(a.Spec)
 	fresh.MemoryMB = a.MemoryMB
 	_, err = m.cfg.Secrets.SetSecret(ctx, app.ServiceSecret(a.Name), content, false)
-	return fresh, variables, err
+	return fresh, err
 }
 
 // CheckRefresh returns an ErrConflict if a database of the fork p couldn't follow its parent's database.

@@ -101,7 +101,7 @@ func (r *Runner) Fork(ctx context.Context, p app.Project, values map[string]stri
 		}
 
 		var first record
-		first, err = r.forkRelease(p, who, release)
+		first, err = r.forkRelease(p, who, release, others)
 		if err == nil && release.Source != nil && slices.ContainsFunc(release.Source.Variables, differs) {
 			changed = true
 			err = r.replaceRelease(ctx, first)
@@ -111,7 +111,7 @@ func (r *Runner) Fork(ctx context.Context, p app.Project, values map[string]stri
 }
 
 // forkRelease records a release of the parent as the first of its set in the fork p.
-func (r *Runner) forkRelease(p app.Project, who app.Principal, parent Release) (record, error) {
+func (r *Runner) forkRelease(p app.Project, who app.Principal, parent Release, replacements fork.Replacements) (record, error) {
 	rec := record{Release: newDeploy(Request{
 		Project: p.Name,
 		Name:    fork.SetName(p, parent.Name),
@@ -131,7 +131,7 @@ func (r *Runner) forkRelease(p app.Project, who app.Principal, parent Release) (
 
 	var c content
 	if parent.Source != nil {
-		c.source = new(*parent.Source)
+		c.source = new(replacements.InSource(*parent.Source))
 		c.source.Set = fork.SetName(p, c.source.Set)
 		c.source.App = fork.Rename(p, c.source.App)
 		c.source.Apps = map[string]app.AppInputs{}

@@ -158,8 +158,6 @@ func (s *Set) run(ctx context.Context, who app.Principal, d app.Drill, progress 
 		recovery.Checkpoint(ctx, err == nil)
 		progress("Removing the fork")
 		s.awaitRemoval(ctx, s.removeForks(ctx, d.Project, "because it had passed"))
-	} else if r.fork.Name != "" {
-		_, _ = s.cfg.Forks.Change(ctx, r.fork.Name, app.ForkChange{TTL: new(app.Duration(app.FailedForkTTL))}) // or it expires a bit later
 	}
 	return r, err
 }
@@ -229,7 +227,7 @@ func (s *Set) restore(ctx context.Context, r result, project string, source app.
 		Name:       fork.GeneratedName(project, "drill-"+app.NewGUID()[:6]),
 		Purpose:    app.ForkDrill,
 		Source:     source,
-		ForkChange: app.ForkChange{TTL: new(app.Duration(drillTimeout + app.FailedForkTTL)), Allow: &[]app.EgressRule{}},
+		ForkChange: app.ForkChange{Allow: &[]app.EgressRule{}},
 	})
 	if r.cause != nil {
 		r.failure = "the restore couldn't begin"

@@ -3,16 +3,15 @@ package forks
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
-	"net/url"
 	"slices"
 	"time"
 
 	"lattice/app"
 	"lattice/app/fork"
+	"lattice/leader/databases"
 )
 
 // failedTTL is how long the record of a fork that couldn't be created says why.
@@ -25,6 +24,7 @@ type order struct {
 	apps         []app.App // of the parent
 	variables    map[string]string
 	replacements fork.Replacements
+	logins       databases.ForkLogins // see withLogins
 	progress     func(string)
 }
 
@@ -120,9 +120,10 @@ func newProject(parent app.Project, who app.Principal, r app.ForkRequest, passwo
 
 	usual := fork.Egress(&app.Egress{Allow: parent.Forks.Allow}, parent.Egress)
 	applyChange(&p, app.ForkChange{
-		TTL:    cmp.Or(r.TTL, new(app.Duration(app.DefaultForkTTL))),
-		Public: cmp.Or(r.Public, new(false)),
-		Allow:  cmp.Or(r.Allow, &usual.Allow),
+		TTL:        r.TTL,
+		DefaultTTL: r.TTL == nil,
+		Public:     cmp.Or(r.Public, new(false)),
+		Allow:      cmp.Or(r.Allow, &usual.Allow),
 	}, password, now)
 	return p
 }
@@ -150,7 +151,7 @@ func (m *Manager) prepare(ctx context.Context, p app.Project) (o order, err erro
 	if err != nil {
 		return o, err
 	}
-	o.replacements = fork.NewReplacements(vars, o.apps, o.variables)
+	o.replacements = fork.NewReplacements(vars, o.apps, o.variables).WithURLs(p, m.statusesIn(o.parent.Name), m.cfg.Routers())
 
 	for _, a := range o.apps {
 		if r := a.Rollout; r != nil && !r.Ended() && r.Strategy == app.Canary {
@@ -231,7 +232,11 @@ func (o order) scrubCommands() []app.AppCommand {
 
 func (m *Manager) create(ctx context.Context, o order) error {
 	name := o.project.Name
-	lostServices, err := m.copySecrets(ctx, o)
+	o, err := m.withLogins(ctx, o)
+	if err != nil {
+		return err
+	}
+	secrets, err := m.copySecrets(ctx, o)
 	if err != nil {
 		return err
 	}
@@ -241,7 +246,7 @@ func (m *Manager) create(ctx context.Context, o order) error {
 	}
 
 	apps, leftOut := o.derive()
-	if apps, err = m.cfg.Databases.Fork(ctx, o.project, apps); err != nil {
+	if apps, err = m.cfg.Databases.Fork(ctx, o.project, apps, o.logins); err != nil {
 		return err
 	}
 	if err := m.cfg.Images.Fork(o.project, apps); err != nil {
@@ -253,14 +258,18 @@ func (m *Manager) create(ctx context.Context, o order) error {
 	if err := m.scrub(ctx, o, apps); err != nil {
 		return err
 	}
-	if err := m.install(ctx, name, apps); err != nil {
+	if err := m.changePasswords(ctx, o, apps, o.withOwnValues(apps, o.variables)); err != nil {
+		return err
+	}
+	if err := m.install(ctx, name, o.withOwnValues(apps, nil)); err != nil {
 		return err
 	}
 
-	leftOut = slices.Concat(leftOut, lostServices, m.leftOutOfProject(o.parent))
+	leftOut = slices.Concat(leftOut, secrets.leftOut, m.leftOutOfProject(o.parent))
 	o.project, err = m.edit(name, func(p *app.Project) {
 		p.Fork.State = app.ForkStarting
 		p.Fork.LeftOut = leftOut
+		p.Fork.ReplacedSecrets = secrets.replacedSecrets(p.Fork)
 	})
 	if err != nil {
 		return err
@@ -269,64 +278,6 @@ func (m *Manager) create(ctx context.Context, o order) error {
 		return err
 	}
 	return m.finish(ctx, o, apps, true)
-}
-
-// copySecrets gives the fork the parent's secrets and services, and returns the services that lose their credentials.
-func (m *Manager) copySecrets(ctx context.Context, o order) (leftOut []string, err error) {
-	for _, s := range m.cfg.Scheduler.Secrets("") {
-		name := fork.Rename(o.project, s.Name)
-		short, _ := app.SplitName(s.Name)
-		if name == s.Name || o.project.Fork.Source.Empty || o.parent.Forks.Secrets[short] != "" {
-			continue
-		}
-
-		content, err := m.readSecret(s.Name)
-		if err != nil {
-			return nil, err
-		}
-
-		var spec app.ServiceSpec
-		if service, ok := app.SecretService(s.Name); ok && json.Unmarshal(content, &spec) == nil {
-			own, isOwn := fork.Service(o.project, spec)
-			content, _ = json.Marshal(own) // it has just been decoded
-			if !isOwn {
-				leftOut = append(leftOut, "the credentials of the outside service "+service)
-			}
-		} else {
-			content = []byte(fork.OwnHosts(o.project, o.replacements.InText(string(content))))
-		}
-
-		if _, err := m.cfg.Secrets.SetSecret(ctx, name, content, false); err != nil {
-			return nil, fmt.Errorf("copy the secret %s: %w", s.Name, err)
-		}
-	}
-	return leftOut, m.replaceSecrets(ctx, o)
-}
-
-// replaceSecrets gives the fork the secrets that differ in forks. Even a preview without data gets them.
-func (m *Manager) replaceSecrets(ctx context.Context, o order) error {
-	for name, other := range o.parent.Forks.Secrets {
-		content, err := m.readSecret(app.JoinName(other, o.parent.Name))
-		if err != nil {
-			return err
-		}
-		if _, err := m.cfg.Secrets.SetSecret(ctx, app.JoinName(name, o.project.Name), content, false); err != nil {
-			return fmt.Errorf("replace the secret %s: %w", name, err)
-		}
-	}
-	return nil
-}
-
-func (m *Manager) readSecret(name string) ([]byte, error) {
-	stored, err := m.cfg.Scheduler.NewestSecret(name)
-	if err != nil {
-		return nil, fmt.Errorf("read the secret %s: %w", name, err)
-	}
-	content, err := m.cfg.SecretsKey.Decrypt(stored.Encrypted, name)
-	if err != nil {
-		return nil, fmt.Errorf("read the secret %s: %w", name, err)
-	}
-	return content, nil
 }
 
 // errNotCopied means that a fork's volumes are as they were.
@@ -418,13 +369,7 @@ func (m *Manager) copyReleases(ctx context.Context, o order) error {
 		return err
 	}
 
-	var apps []app.App
-	for _, a := range m.appsIn(o.project.Name) {
-		if !a.IsDatabase() { // its password is in its data
-			a = fork.WithVariables(o.replacements.InApp(a), vars.ForkEnv())
-		}
-		apps = append(apps, a)
-	}
+	apps := o.withOwnValues(m.appsIn(o.project.Name), vars.ForkEnv())
 	return m.install(ctx, o.project.Name, apps) // without the revisions that have the parent's values
 }
 
@@ -440,10 +385,9 @@ func (m *Manager) finish(ctx context.Context, o order, apps []app.App, hasSuccee
 		return err
 	}
 
-	notes := fork.AddressNotes(o.project, m.appsIn(name), m.publicHosts(o.parent.Name))
 	_, err = m.edit(name, func(p *app.Project) {
 		p.Fork.State = app.ForkStarting
-		p.Fork.Notes = slices.Concat(p.Fork.Notes, notes, fork.EmptyDirectoryNotes(o.project, o.apps))
+		p.Fork.Notes = slices.Concat(p.Fork.Notes, fork.EmptyDirectoryNotes(o.project, o.apps))
 	})
 	if err != nil {
 		return err
@@ -456,18 +400,10 @@ func (m *Manager) finish(ctx context.Context, o order, apps []app.App, hasSuccee
 	}
 
 	o.progress("Starting the apps")
-	return m.start(ctx, name, runningNames(apps))
-}
-
-func (m *Manager) publicHosts(project string) (hosts []string) {
-	for _, s := range m.statusesIn(project) {
-		for _, text := range s.URLs {
-			if u, err := url.Parse(text); err == nil {
-				hosts = append(hosts, u.Hostname())
-			}
-		}
+	if err := m.start(ctx, name, runningNames(apps)); err != nil {
+		return err
 	}
-	return hosts
+	return m.checkLogins(ctx, o, apps)
 }
 
 func (m *Manager) leftOutOfProject(parent app.Project) (all []string) {

@@ -42,7 +42,7 @@ func (m *Manager) provideDevFork(ctx context.Context, parent string, r app.ForkR
 
 // reuse postpones the expiry of a dev fork, so that only one that nobody works in is deleted.
 func (m *Manager) reuse(ctx context.Context, name string) (app.ForkStatus, error) {
-	_, err := m.edit(name, func(p *app.Project) { p.Fork.ExpiresAt = fork.Renewed(p.Fork.ExpiresAt, time.Now().UTC()) })
+	_, err := m.edit(name, func(p *app.Project) { p.Fork.ExpiresAt = fork.Renewed(p.Fork, time.Now()) })
 	if err != nil {
 		return app.ForkStatus{}, err
 	}

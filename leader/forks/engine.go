@@ -162,19 +162,7 @@ func (m *Manager) pruneImports(ctx context.Context, a app.App) error {
 	if err != nil || hasCompleted || len(a.WrittenData(0)) == 0 {
 		return err
 	}
-
-	ctx, cancel := context.WithTimeout(context.WithValue(ctx, ownWorkKey{}, app.ProjectOf(a.Name)), commandTimeout)
-	defer cancel()
-
-	for index := range max(a.Instances, 1) {
-		open := func(ctx context.Context, r sessions.Request) (sessions.Conn, error) {
-			return m.openSession(ctx, a.Name, index, r)
-		}
-		if err := (&database.Server{App: a, Open: open}).PruneAll(ctx); err != nil {
-			return err
-		}
-	}
-	return nil
+	return m.inEachServer(ctx, a, func(ctx context.Context, s *database.Server) error { return s.PruneAll(ctx) })
 }
 
 func (m *Manager) openSession(ctx context.Context, name string, index int, r sessions.Request) (sessions.Conn, error) {

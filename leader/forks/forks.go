@@ -63,6 +63,7 @@ type Config struct {
 	CheckPreviews func(who app.Principal, p app.Project, next app.PreviewSettings) error
 
 	Accounts   func() []app.Principal // returns all users and named tokens
+	Routers    func() app.Routers
 	ForgetLogs func(names ...string)
 	Emit       func(app.Event)
 	Log        *slog.Logger
@@ -318,11 +319,17 @@ func (m *Manager) changeable(ctx context.Context, name string) (app.Project, err
 
 // applyChange modifies p and its Fork.
 func applyChange(p *app.Project, c app.ForkChange, password string, now time.Time) {
-	if c.TTL != nil {
+	switch {
+	case c.DefaultTTL:
+		p.Fork.ExpiresAt = now.UTC().Add(p.Fork.Lifetime())
+		p.Fork.FixedExpiry = false
+	case c.TTL == nil:
+		renew(p, now)
+	case *c.TTL == 0:
 		p.Fork.ExpiresAt = time.Time{}
-		if *c.TTL != 0 {
-			p.Fork.ExpiresAt = now.UTC().Add(time.Duration(*c.TTL))
-		}
+	default:
+		p.Fork.ExpiresAt = now.UTC().Add(time.Duration(*c.TTL))
+		p.Fork.FixedExpiry = true
 	}
 	if c.Allow != nil {
 		*p = p.WithEgress(app.Egress{Allow: *c.Allow, LogRefused: true})

@@ -130,7 +130,7 @@ func (m *Manager) refresh(ctx context.Context, o order, isScrubbed bool) error {
 		return err
 	}
 
-	o, err = m.copyAndScrub(ctx, o)
+	o, err = m.copyAndScrub(ctx, o, own.Apps)
 	isMissing := slices.ContainsFunc(m.volumesIn(name), func(v app.VolumeStatus) bool { // the apps would wait, and so hide err
 		return v.State == app.VolumeLost && slices.ContainsFunc(o.project.Fork.Data, func(d app.ForkedData) bool { return v.Is(d.To) })
 	})
@@ -150,19 +150,27 @@ func (m *Manager) refresh(ctx context.Context, o order, isScrubbed bool) error {
 	return errors.Join(err, m.finish(ctx, o, own.Apps, err == nil))
 }
 
-// copyAndScrub gives the fork its parent's current data, and scrubs that. It returns the order with the fork's new record.
-func (m *Manager) copyAndScrub(ctx context.Context, o order) (_ order, err error) {
+// copyAndScrub gives the fork its parent's current data, scrubs that, and gives it the passwords of the fork's own apps. It returns the
+// order with the fork's new record.
+func (m *Manager) copyAndScrub(ctx context.Context, o order, own []app.App) (_ order, err error) {
 	if o.project, err = m.copyData(ctx, o); err != nil {
 		return o, err
 	}
-	if len(o.scrubCommands()) > 0 {
+	if o, err = m.withLogins(ctx, o); err != nil {
+		return o, err
+	}
+
+	parents, _ := o.derive()
+	parents = o.logins.Apply(parents)
+	if len(o.scrubCommands())+len(o.passwordChanges(parents, own)) > 0 {
 		if _, err := m.copySecrets(ctx, o); err != nil {
 			return o, err
 		}
 	}
-
-	parents, _ := o.derive()
-	return o, m.scrub(ctx, o, parents)
+	if err := m.scrub(ctx, o, parents); err != nil {
+		return o, err
+	}
+	return o, m.changePasswords(ctx, o, parents, own)
 }
 
 // save stores what a fork has in its record, unless an earlier refresh has left that there, and returns it.

@@ -108,10 +108,10 @@ func (m *Manager) sweep(ctx context.Context) {
 			m.begin(app.System(), p.Name, func(ctx context.Context, _ func(string)) error { return m.start(ctx, p.Name, rec.Starting) })
 		case !p.Fork.IsSettled():
 			m.begin(app.System(), p.Name, func(context.Context, func(string)) error { return errInterrupted })
-		case !p.Fork.ExpiresAt.IsZero() && time.Now().After(p.Fork.ExpiresAt):
-			err = m.beginRemoval(ctx, p, "because it had expired")
 		case p.Fork.Error == notStarted && !slices.ContainsFunc(m.statusesIn(p.Name), isUnwell):
 			_, err = m.edit(p.Name, func(p *app.Project) { p.Fork.Error = "" })
+		default:
+			err = errors.Join(err, m.expire(ctx, p))
 		}
 		if err != nil && ctx.Err() == nil {
 			m.cfg.Log.Warn("can't update a fork", "fork", p.Name, "err", err)
@@ -243,8 +243,10 @@ func (m *Manager) settle(ctx context.Context, name string, failure error) error 
 		if failure != nil {
 			p.Fork.Error = summary
 		}
-		if !rec.Complete {
+		renew(p, time.Now())
+		if !rec.Complete && p.Fork.Purpose != app.ForkDrill { // nobody watches a drill
 			p.Fork.ExpiresAt = time.Now().UTC().Add(failedTTL)
+			p.Fork.FixedExpiry = true
 		}
 	})
 	switch {

@@ -103,7 +103,7 @@ func (s *Set) end(ctx context.Context, now situation, branch string) error {
 	}
 
 	if own, exists := now.forks[branch]; exists && own.Fork.ExpiresAt.IsZero() {
-		f, err := s.cfg.Forks.Change(ctx, own.Name, app.ForkChange{TTL: new(app.Duration(app.DefaultForkTTL))})
+		f, err := s.cfg.Forks.Change(ctx, own.Name, app.ForkChange{DefaultTTL: true})
 		if err != nil {
 			return err
 		}
@@ -111,7 +111,7 @@ func (s *Set) end(ctx context.Context, now situation, branch string) error {
 			Kind:  app.EventForkExpires,
 			App:   app.JoinName(f.Name, f.Parent),
 			Index: app.NoIndex,
-			Message: fmt.Sprintf("the preview %s expires on %s, because %s: 'ltc fork update %[1]s --ttl never' keeps it",
+			Message: fmt.Sprintf("the preview %s expires on %s unless it's used, because %s: 'ltc fork update %[1]s --ttl never' keeps it",
 				f.Name, f.ExpiresAt.Format(time.DateOnly), p.abandoned[branch]),
 		})
 	}

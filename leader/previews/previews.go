@@ -5,7 +5,6 @@
 package previews
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -114,11 +113,14 @@ func (s *Set) describe(now situation, branch string) app.Preview {
 
 // Provide implements server.Previews.
 func (s *Set) Provide(ctx context.Context, project string, r app.PreviewRequest) (app.Preview, error) {
-	ttl := cmp.Or(r.TTL, app.Duration(app.DefaultForkTTL))
+	lifetime := app.ForkChange{TTL: &r.TTL}
+	if r.TTL == 0 {
+		lifetime = app.ForkChange{DefaultTTL: true}
+	}
 	if err := s.situation(project).checkRequest(r.Branch); err != nil {
 		return app.Preview{}, err
 	}
-	if err := (app.ForkChange{TTL: &ttl}).Validate(); err != nil {
+	if err := lifetime.Validate(); err != nil {
 		return app.Preview{}, err
 	}
 	unlock, err := s.cfg.Operations.Lock(ctx, resourceOf(project, r.Branch))
@@ -136,7 +138,7 @@ func (s *Set) Provide(ctx context.Context, project string, r app.PreviewRequest)
 			"deploy a directory instead, or allow it with 'ltc fork preview enable %[1]s --data'", project)
 	}
 
-	f, err := s.provideFork(ctx, now, r.Branch, ttl)
+	f, err := s.provideFork(ctx, now, r.Branch, lifetime)
 	if err != nil {
 		return app.Preview{}, err
 	}
@@ -153,7 +155,7 @@ func (s *Set) Provide(ctx context.Context, project string, r app.PreviewRequest)
 }
 
 // provideFork returns the fork of a branch, which may still be being created. The caller holds the branch's lock.
-func (s *Set) provideFork(ctx context.Context, now situation, branch string, ttl app.Duration) (f app.ForkStatus, err error) {
+func (s *Set) provideFork(ctx context.Context, now situation, branch string, lifetime app.ForkChange) (f app.ForkStatus, err error) {
 	settings := now.parent.Forks.Previews
 	if p, exists := now.forks[branch]; exists {
 		wasUsed := slices.ContainsFunc(s.cfg.Deploys.Releases(p.Name), func(d app.Release) bool { return d.Trigger.BringsSource() })
@@ -163,7 +165,7 @@ func (s *Set) provideFork(ctx context.Context, now situation, branch string, ttl
 		case p.Fork.Error != "" && !wasUsed:
 			err = s.cfg.Forks.Remove(ctx, p.Name, "to be created again")
 		default:
-			if f, err = s.cfg.Forks.Change(ctx, p.Name, app.ForkChange{TTL: &ttl}); err != nil {
+			if f, err = s.cfg.Forks.Change(ctx, p.Name, lifetime); err != nil {
 				return f, err
 			}
 			return f, s.cfg.Forks.UpdateVariables(ctx, p)
@@ -174,7 +176,8 @@ func (s *Set) provideFork(ctx context.Context, now situation, branch string, ttl
 	}
 
 	r := app.ForkRequest{Purpose: app.ForkPreview, Branch: branch, Source: app.ForkSource{Empty: !settings.Data}}
-	r.ForkChange = app.ForkChange{TTL: &ttl, Public: &settings.Public}
+	r.ForkChange = lifetime
+	r.Public = &settings.Public
 	for _, r.Name = range fork.PreviewNames(now.parent.Name, branch) {
 		if other := s.cfg.Scheduler.Project(r.Name).Fork; other != nil && other.Branch != branch { // Create would replace a failed one
 			err = fmt.Errorf("the fork %s %w: remove it, or rename the branch", r.Name, app.ErrExists)
@@ -325,7 +328,7 @@ func (s *Set) deploy(ctx context.Context, req deploys.Request, out io.Writer) (a
 	}
 
 	who, _ := s.cfg.Caller(req.User) // no rights if the user has left
-	f, err := s.provideFork(app.WithPrincipal(ctx, who), now, req.Branch, 0)
+	f, err := s.provideFork(app.WithPrincipal(ctx, who), now, req.Branch, app.ForkChange{TTL: new(app.Duration(0))})
 	if err != nil {
 		return app.Release{}, err
 	}

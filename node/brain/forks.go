@@ -28,6 +28,7 @@ func (l *leader) openForks() (err error) {
 		Purge:         l.purgeFork,
 		CheckPreviews: l.checkPreviews,
 		Accounts:      l.directory.Accounts,
+		Routers:       l.publicRouters,
 		Operations:    l.operations,
 		ForgetLogs:    l.forgetLogs,
 		Emit:          l.journal.Emit,

@@ -422,7 +422,7 @@ func (c *forkableShop) testDatabases() {
 	login, _, _ := strings.Cut(uri("shop"), "@")
 
 	c.fork("staging")
-	if got := uri("staging"); !strings.HasPrefix(got, login+"@db.staging.") {
+	if got := uri("staging"); strings.HasPrefix(got, login) || !strings.Contains(got, "@db.staging.") {
 		t.Errorf("the fork's database is at %s", got)
 	}
 

@@ -60,6 +60,7 @@ services:
     healthcheck:
       # The image doesn't notice if its first start was interrupted, so one login has to work.
       # Restored data may have another password, so each container sets its own before it's ready.
+      # The same goes for the key of its certificate, since a fork's data comes with its parent's.
       # Some drivers and apps insist on TLS, but don't check the certificate. cp gives its file the right owner and mode.
       test: |
         pg_isready -h 127.0.0.1 -U app || exit 1
@@ -76,6 +77,11 @@ services:
           cp -p PG_VERSION lattice.pem && echo "$$SERVER_CERTIFICATE" | base64 -d >lattice.pem && sync lattice.pem &&
             printf '\n%s\n' "ssl_cert_file = 'lattice.pem'" "ssl_key_file = 'lattice.pem'" 'ssl = on' >>postgresql.conf &&
             psql -Xwq -U app -o /dev/null -c 'SELECT pg_reload_conf()' template1
+        fi
+        own=$$(echo "$$SERVER_CERTIFICATE" | base64 -d)
+        if [ -n "$$own" ] && [ -e lattice.pem ] && [ "$$(cat lattice.pem)" != "$$own" ]; then
+          cp -p PG_VERSION lattice.new && echo "$$own" >lattice.new && sync lattice.new &&
+            mv lattice.new lattice.pem && psql -Xwq -U app -o /dev/null -c 'SELECT pg_reload_conf()' template1
         fi
         touch /dev/shm/.password
       interval: 5s

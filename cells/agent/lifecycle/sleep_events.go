@@ -36,7 +36,7 @@ type SessionOpened struct{}
 
 func (SessionOpened) apply(m *machine) {
 	m.sleeper.sessions++
-	m.use("a session")
+	m.use(app.UseBySession)
 }
 
 // SessionClosed ends the session that SessionOpened has begun.
@@ -44,7 +44,7 @@ type SessionClosed struct{}
 
 func (SessionClosed) apply(m *machine) {
 	m.sleeper.sessions--
-	m.use("a session")
+	m.use(app.UseBySession)
 }
 
 // Inspected describes the container's open connections.

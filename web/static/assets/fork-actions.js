@@ -14,8 +14,8 @@ export const forkPath = (name) => `/forks/${encodeURIComponent(name)}`;
 
 // expiry says when a fork is deleted.
 /** @param {API.ForkStatus} fork */
-export function expiry({ expires_at, purpose }) {
-  if (expires_at) return moment(expires_at);
+export function expiry({ expires_at, fixed_expiry, purpose }) {
+  if (expires_at) return moment(expires_at) + (fixed_expiry ? '' : ", unless it's used");
   return purpose === 'preview' ? 'with its branch' : 'never';
 }
 
@@ -35,6 +35,7 @@ export function ForkLogin({ fork }) {
 }
 
 const lifetimes = [
+  ['default', 'After a week without use'],
   ['24h', 'In a day'],
   ['168h', 'In a week'],
   ['720h', 'In 30 days'],
@@ -55,12 +56,18 @@ function sourceOf({ data, time }) {
 
 const ttlFlag = ({ ttl }) => ttl && ' --ttl ' + (ttl === '0' ? 'never' : ttl);
 
+/**
+ * @param {{ ttl: string }} form
+ * @returns {{ ttl?: string, default_ttl?: boolean }}
+ */
+const lifetimeOf = ({ ttl }) => (ttl === 'default' ? { default_ttl: true } : { ttl: ttl || undefined });
+
 // createFork offers to fork a project, and then opens the fork.
 export function createFork(project) {
   ask({
     title: `Fork ${project}`,
     action: 'Fork',
-    form: { name: 'staging', data: 'current', ttl: '168h', time: timeValue(secondsOf(Date.now())) },
+    form: { name: 'staging', data: 'current', ttl: 'default', time: timeValue(secondsOf(Date.now())) },
     isComplete: (f) => f.data !== 'at' || f.time.at !== undefined,
     command: (f) => `ltc fork ${shell(project)} ${shell(f.name)}${sourceOf(f).flag}${ttlFlag(f)}`,
     effect: `The fork gets a copy of the project's apps, variables and secrets; nothing changes in ${project}.`,
@@ -83,7 +90,7 @@ export function createFork(project) {
         <${Choice} f=${f} s=${set} name="ttl" label="Delete it" options=${lifetimes} />`,
     details: 'Its addresses have a password.',
     run: async (f) => {
-      const request = { name: f.name.trim(), source: sourceOf(f).source, ttl: f.ttl };
+      const request = { name: f.name.trim(), source: sourceOf(f).source, ...lifetimeOf(f) };
       const fork = await call('POST', `/projects/${project}/forks`, request);
       go('/projects/' + fork.name);
     },
@@ -113,7 +120,7 @@ export function changeFork(fork, done) {
         <${Checkbox} f=${f} s=${set} name="public" label="Let visitors in without a password" />
         <${Checkbox} f=${f} s=${set} name="newPassword" label="Replace the password, and log all visitors out" />`,
     run: async (f) => {
-      const change = { ttl: f.ttl || undefined, allow: words(f.allow), public: f.public, new_password: f.newPassword };
+      const change = { ...lifetimeOf(f), allow: words(f.allow), public: f.public, new_password: f.newPassword };
       await call('PATCH', forkPath(fork.name), change);
       done();
     },

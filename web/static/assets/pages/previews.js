@@ -135,7 +135,7 @@ function editSettings({ project, repository, settings, load }) {
     command: (f) =>
       f.isOn ? enableCommand(project, words(f.branches)) + flagsOf(f) : 'ltc preview disable ' + project,
     effect: (f) => {
-      if (!f.isOn) return 'Branches get no more previews, and the existing ones expire after 7 days.';
+      if (!f.isOn) return 'Branches get no more previews, and the existing ones expire after 7 days without use.';
       if (settings.branches && !f.data !== !settings.data)
         return 'Existing previews lose their data at their next deploy, which creates them again.';
       return `Each matching branch gets its own copy of the project; nothing changes in ${project}.`;
@@ -223,7 +223,7 @@ function createFromFile({ project, settings, load }) {
     action: 'Create preview',
     form: { branch: '' },
     command: (f) => f.branch && `ltc preview deploy ${project} ${shell(f.branch.trim())}`,
-    effect: `The preview starts ${settings.data ? 'with' : 'without'} the project's data and secrets, and expires after 7 days.`,
+    effect: `The preview starts ${settings.data ? 'with' : 'without'} the project's data and secrets, and expires after 7 idle days.`,
     body: (f, set) => html`<${BranchField} f=${f} s=${set} label="Branch, or any name" />`,
     details: `${project} doesn't follow a repository, so in the next step you deploy a Compose file to the preview.`,
     run: async (f, report) => {
