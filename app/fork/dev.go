@@ -93,33 +93,32 @@ func CheckNotLost(name string, volumes []app.VolumeStatus, leading time.Duration
 	return nil
 }
 
-// HostMounts are the directories and files of cells' machines that apps mount. Paths are absolute, and have slashes.
+// HostMounts are the directories and files of cells' machines that apps mount. The lists are sorted.
 type HostMounts struct {
-	Paths   []string // sorted
-	Written []string // the Paths that an app can write to
+	Paths    []string // absolute, and with slashes
+	Written  []string // the Paths in the directory that an app can write to, which may have data
+	Projects []string // of the apps
 }
 
-// MountsOf returns what the apps of project mount in or around dir. A mount of / doesn't count.
+// MountsOf returns what any app mounts in dir, and what the apps of project mount around it. Other projects that mount more than dir,
+// such as a file manager, don't run its code. A mount of / doesn't count.
 func MountsOf(project string, apps []app.Status, dir string) (m HostMounts) {
 	for _, s := range apps {
-		if app.ProjectOf(s.App.Name) != project {
-			continue
-		}
+		owner := app.ProjectOf(s.App.Name)
 		for _, d := range s.App.Data(0) {
-			if d.Kind != app.DataHostPath || d.Path == "/" || !app.PathsOverlap(d.Path, dir) {
+			isShared := app.IsWithin(d.Path, dir) || (owner == project && app.IsWithin(dir, d.Path))
+			if d.Kind != app.DataHostPath || d.Path == "/" || !isShared {
 				continue
 			}
 
 			m.Paths = append(m.Paths, d.Path)
-			if d.Writable() {
+			m.Projects = append(m.Projects, owner)
+			if d.Writable() && !app.IsWithin(dir, d.Path) {
 				m.Written = append(m.Written, d.Path)
 			}
 		}
 	}
-
-	slices.Sort(m.Paths)
-	m.Paths = slices.Compact(m.Paths)
-	return m
+	return HostMounts{Paths: sortedSet(m.Paths), Written: sortedSet(m.Written), Projects: sortedSet(m.Projects)}
 }
 
 func sortedSet(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }

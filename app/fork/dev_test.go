@@ -2,6 +2,7 @@ package fork
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -98,15 +99,16 @@ func TestMountsOf(t *testing.T) {
 		mounting("web.shop", app.Volume{Source: "/srv/shop/src", ReadOnly: true}, app.Volume{Source: "/srv/shop/data"}),
 		mounting("worker.shop", app.Volume{Source: "/srv/shop/src", ReadOnly: true}, app.Volume{Source: "named"}),
 		mounting("monitor.shop", app.Volume{Source: "/", ReadOnly: true}),
-		mounting("web.blog", app.Volume{Source: "/srv"}),
+		mounting("web.blog", app.Volume{Source: "/srv"}, app.Volume{Source: "/srv/blog/site"}),
 	}
-	for _, c := range []struct{ dir, paths, written, beside string }{
-		{"/srv/shop", "/srv/shop/data /srv/shop/src", "/srv/shop/data", "/srv/shop-dev"},
-		{"/srv/shop/src/site", "/srv/shop/src", "", "/srv/shop/src-dev"},
-		{"/srv/shop-dev", "", "", "/srv/shop-dev-dev"},
+	for _, c := range []struct{ dir, mounts, beside string }{
+		{"/srv/shop", "{[/srv/shop/data /srv/shop/src] [/srv/shop/data] [shop]}", "/srv/shop-dev"},
+		{"/srv/shop/src/site", "{[/srv/shop/src] [] [shop]}", "/srv/shop/src-dev"},
+		{"/srv/blog", "{[/srv/blog/site] [/srv/blog/site] [blog]}", "/srv/blog-dev"},
+		{"/srv/shop-dev", "{[] [] []}", "/srv/shop-dev-dev"},
 	} {
 		m := MountsOf("shop", apps, c.dir)
-		if strings.Join(m.Paths, " ") != c.paths || strings.Join(m.Written, " ") != c.written || m.Beside(c.dir) != c.beside {
+		if fmt.Sprint(m) != c.mounts || m.Beside(c.dir) != c.beside {
 			t.Errorf("got %+v and %s, want %+v", m, m.Beside(c.dir), c)
 		}
 	}

@@ -58,12 +58,28 @@ type LocalEnv struct {
 
 	// Foreign has a digest of each variable that another editor may have chosen, by name. It doesn't depend on the ports of tunnels.
 	// Many programs run what a variable names, and no list has all such variables. So the user has to approve of these.
-	Foreign map[string]string
+	Foreign Digests
+
+	// Credentials has the Inherited variables that look like a key or a URL. With them, the command could act in production's name.
+	Credentials Digests
 }
 
-// Unapproved returns the sorted names in e.Foreign that an earlier Foreign lacks, or has with another value.
-func (e LocalEnv) Unapproved(approved map[string]string) []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(e.Foreign)), func(name string) bool { return approved[name] == e.Foreign[name] })
+// Digests stand for the values of variables, by name.
+type Digests map[string]string
+
+// Unapproved returns the sorted names that an earlier version of d lacks, or has with another value.
+func (d Digests) Unapproved(approved map[string]string) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(d)), func(name string) bool { return approved[name] == d[name] })
+}
+
+func (d Digests) add(name, value string) { d[name] = fmt.Sprintf("%x", sha256.Sum256([]byte(value))) }
+
+// inherit records that a variable has a value of the parent's.
+func (e *LocalEnv) inherit(name, value string) {
+	e.Inherited = append(e.Inherited, name)
+	if secretName.MatchString(name) || strings.Contains(value, "://") || strings.HasPrefix(value, "{") {
+		e.Credentials.add(name, value)
+	}
 }
 
 // Env returns the variables of the fork and its app, with tunnels in place of the addresses of the fork's apps. An address without a
@@ -81,13 +97,13 @@ func (l Local) Env() (LocalEnv, error) {
 		}
 	}
 
-	env := LocalEnv{Values: map[string]string{}, Foreign: map[string]string{}}
+	env := LocalEnv{Values: map[string]string{}, Foreign: Digests{}, Credentials: Digests{}}
 	for _, name := range slices.Sorted(maps.Keys(raw)) {
 		if isOfContainer(name) {
 			env.LeftOut = append(env.LeftOut, name)
 			delete(raw, name)
 		} else if !l.isTrusted(name, raw[name]) {
-			env.Foreign[name] = fmt.Sprintf("%x", sha256.Sum256([]byte(raw[name])))
+			env.Foreign.add(name, raw[name])
 		}
 	}
 
@@ -112,7 +128,7 @@ func (l Local) Env() (LocalEnv, error) {
 		env.Values[name] = expanded[0]
 		hasMoreThanTunnels := raw[name] == expanded[0] || r.hasForeignParts(expanded[0])
 		if hasMoreThanTunnels && l.isInherited(name, raw[name]) {
-			env.Inherited = append(env.Inherited, name)
+			env.inherit(name, raw[name])
 		}
 	}
 
@@ -121,13 +137,14 @@ func (l Local) Env() (LocalEnv, error) {
 	}
 	hasOwnCredentials := func(s app.ServiceSpec) bool { return s.Template == "" && len(s.Credentials) > 0 }
 	if slices.ContainsFunc(slices.Collect(maps.Values(l.Services)), hasOwnCredentials) {
-		env.Inherited = append(env.Inherited, "VCAP_SERVICES")
+		withoutTunnels, _ := json.Marshal(l.Services) // they have been decoded from JSON
+		env.inherit("VCAP_SERVICES", string(withoutTunnels))
 	}
 
 	for _, pair := range l.Shell {
 		name, value, _ := strings.Cut(pair, "=")
 		if _, isReplaced := env.Values[name]; !isReplaced && !isOfContainer(name) && l.isInherited(name, value) {
-			env.Inherited = append(env.Inherited, name)
+			env.inherit(name, value)
 		}
 	}
 	slices.Sort(env.Inherited)

@@ -151,7 +151,7 @@ func TestLocalVariablesOfOthersNeedApproval(t *testing.T) {
 		"SET_AGAIN":   {Value: "x", OfFork: true, UpdatedAt: time.Unix(2000, 0)},
 	}
 	first, err := l.Env()
-	if got := fmt.Sprint(first.Unapproved(nil), err); got != "[DB MAKEFLAGS OF_SETTINGS PAGER REPLACED] <nil>" {
+	if got := fmt.Sprint(first.Foreign.Unapproved(nil), err); got != "[DB MAKEFLAGS OF_SETTINGS PAGER REPLACED] <nil>" {
 		t.Errorf("at first: got %s", got)
 	}
 
@@ -160,8 +160,25 @@ func TestLocalVariablesOfOthersNeedApproval(t *testing.T) {
 	l.App.Env["PORT"] = "$(id)"
 	l.App.Env["EMPTY"] = ""
 	next, err := l.Env()
-	if got := fmt.Sprint(next.Unapproved(first.Foreign), err); got != "[EMPTY MAKEFLAGS PORT] <nil>" {
+	if got := fmt.Sprint(next.Foreign.Unapproved(first.Foreign), err); got != "[EMPTY MAKEFLAGS PORT] <nil>" {
 		t.Errorf("after changes: got %s", got)
+	}
+}
+
+func TestProductionsCredentialsNeedApproval(t *testing.T) {
+	const production = "MAIL_KEY=live | HOOK=https://chat.example.com/x | MODE=fast | DB=postgres://db/app"
+	l := localWith(t, variablesIn(production))
+	l.Parent.Apps = []app.Status{{App: app.App{Spec: app.Spec{Env: variablesIn(production + " | API_TOKEN=live")}}}}
+	first, err := l.Env()
+	if got := fmt.Sprint(first.Credentials.Unapproved(nil), err); got != "[HOOK MAIL_KEY] <nil>" {
+		t.Errorf("at first: got %s", got)
+	}
+
+	l.Open = func(Tunnel) int { return 1 }
+	l.Shell = []string{"API_TOKEN=live"}
+	next, err := l.Env()
+	if got := fmt.Sprint(next.Credentials.Unapproved(first.Credentials), err); got != "[API_TOKEN] <nil>" {
+		t.Errorf("with one in the shell: got %s", got)
 	}
 }
 

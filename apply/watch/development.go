@@ -31,7 +31,6 @@ var buildInputs = strings.Fields(`package.json package-lock.json yarn.lock pnpm-
 type Development struct {
 	*apply.Env
 	Dir     string          // absolute
-	Skip    []string        // absolute paths whose changes are no edits, such as those that production writes to
 	Written func() []string // as in source.Source
 
 	// Exactly one of these is set. Load reads a Compose project, and Upload deploys any other directory.
@@ -232,11 +231,11 @@ func (d Development) rulesForBuild(reader *safefs.Reader, s manifest.Spec) (rule
 	return rules, nil
 }
 
-// beginImplied completes a rule that the user hasn't written. It leaves out the paths in skip and d.Skip that are below its own.
+// beginImplied completes a rule that the user hasn't written. It leaves out the paths in skip that are below its own.
 func (d Development) beginImplied(r *watchRule, skip []string) (err error) {
 	r.Path = localpath.WithoutLinks(r.Path)
 	r.Ignore = slices.Clone(byproducts)
-	for _, name := range slices.Concat(skip, d.Skip) {
+	for _, name := range skip {
 		if rel, err := filepath.Rel(r.Path, name); err == nil && filepath.IsLocal(rel) && rel != "." {
 			r.Ignore = append(r.Ignore, source.EscapePattern(rel))
 		}

@@ -19,23 +19,22 @@ func TestWhatAnEditCausesWithoutADevelopSection(t *testing.T) {
   pulled: {image: nginx}`
 
 	for edited, want := range map[string]string{
-		"built/main.go":             "rebuild built",
-		"built/new/file":            "rebuild built",
-		"built/Dockerfile":          "rebuild built",
-		"built/static/page":         "", // its copy is kept up to date
-		"built/notes.md":            "", // .dockerignore
-		"built/main.o":              "", // .gitignore
-		"built/node_modules/x":      "",
-		"built/.main.go.swp":        "",
-		"built/data/production.sql": "",
-		"mounted/main.js":           "",
-		"mounted/package.json":      "rebuild mounted",
-		"mounted/Dockerfile":        "rebuild mounted",
-		"ruled/main.go":             "", // the user's rule has it
-		"README.md":                 "",
-		"compose.yaml":              "deploy",
-		".env":                      "deploy",
-		"built.env":                 "deploy",
+		"built/main.go":        "rebuild built",
+		"built/new/file":       "rebuild built",
+		"built/Dockerfile":     "rebuild built",
+		"built/static/page":    "", // its copy is kept up to date
+		"built/notes.md":       "", // .dockerignore
+		"built/main.o":         "", // .gitignore
+		"built/node_modules/x": "",
+		"built/.main.go.swp":   "",
+		"mounted/main.js":      "",
+		"mounted/package.json": "rebuild mounted",
+		"mounted/Dockerfile":   "rebuild mounted",
+		"ruled/main.go":        "", // the user's rule has it
+		"README.md":            "",
+		"compose.yaml":         "deploy",
+		".env":                 "deploy",
+		"built.env":            "deploy",
 	} {
 		dir := localpath.WithoutLinks(writeFiles(t, map[string]string{
 			"compose.yaml": file, ".gitignore": "*.o\n.env\n", ".git/HEAD": "", "built.env": "", "built/.dockerignore": "*.md",
@@ -45,7 +44,7 @@ func TestWhatAnEditCausesWithoutADevelopSection(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		rules, err := Development{Dir: dir, Skip: []string{filepath.Join(dir, "built/data")}}.impliedRules(f)
+		rules, err := Development{Dir: dir}.impliedRules(f)
 		if err != nil {
 			t.Fatal(err)
 		}

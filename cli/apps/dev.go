@@ -35,19 +35,20 @@ func newDev(st *cmdutil.Streams) *cobra.Command {
 		Short: "Edit and see the result, in your own copy of the project",
 		Long: `Deploy this directory to your own fork of its project, print the URL, and stream the logs. Each change to a file is
 synced or rebuilt, until you press Ctrl-C. The fork begins with a copy of production's data, and is reused the next time. It
-sleeps a minute after its last use, and is deleted after 7 days without this command.
+sleeps a minute after its last use, and is deleted after 7 days without use. A checkout that production mounts is refused.
 
-With a command, run that on this machine instead, with the fork's variables and with tunnels to its databases. Variables that
-still have production's values are named first. The exit code is the command's.`,
+With a command, run that on this machine instead, with the fork's variables and with tunnels to its databases. You are asked
+before it gets keys and URLs that still have production's values. The exit code is the command's.`,
 		Example: st.Program + " dev\n" + st.Program + " dev -- npm test\n" + st.Program + ` dev --app worker -- sh -c 'psql "$DATABASE_URL"'`,
 		Args:    cobra.ArbitraryArgs,
 	}
 
 	cmd.Flags().SetInterspersed(false)
 	cmd.Flags().StringVarP(&d.app, "app", "a", "", "give the command the variables of the app `NAME` (default: the one with your code)")
-	cmd.Flags().BoolVarP(&d.yes, "yes", "y", false, "give the command new variables without asking, even if another editor may have set them")
+	cmd.Flags().BoolVarP(&d.yes, "yes", "y", false, "don't ask before the command gets production's keys or another editor's values")
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, command []string) error {
 		d.brain = c
+		d.command = command
 		switch {
 		case len(command) > 0:
 			return d.runLocally(ctx, command)
@@ -66,12 +67,13 @@ type devCmd struct {
 	app   string
 	yes   bool
 
+	command []string // to run on this machine; empty: the directory is watched
+
 	// Set by locate:
 	dir       string // absolute
 	name      string // as which the directory is deployed
 	parent    string
 	isCompose bool
-	mounted   fork.HostMounts // by parent, in or around dir
 
 	fork app.ForkStatus // set by enter
 }
@@ -114,26 +116,45 @@ func (d *devCmd) locate(ctx context.Context, needsSource bool) (err error) {
 	if err := cmp.Or(appsErr, forksErr); err != nil {
 		return err
 	}
-
-	d.mounted = fork.MountsOf(d.parent, apps, filepath.ToSlash(localpath.WithoutLinks(d.dir)))
-	d.warnOfMounts()
-	return nil
+	return d.checkMounts(apps)
 }
 
-// warnOfMounts says that production shares the directory. It names a way out that leaves production alone.
-func (d *devCmd) warnOfMounts() {
-	if len(d.mounted.Paths) == 0 {
-		return
+// checkMounts refuses a directory that production shares. The path decides, because a cell in a virtual machine may have this machine's
+// files there.
+func (d *devCmd) checkMounts(apps []app.Status) error {
+	dir := localpath.WithoutLinks(d.dir)
+	mounted := fork.MountsOf(d.parent, apps, filepath.ToSlash(dir))
+	if len(mounted.Paths) == 0 {
+		return nil
+	}
+	return &cmdutil.Failure{
+		Code: cmdutil.ExitCommand,
+		Err: fmt.Errorf("%s mounts %s, so what you change here would reach production at once",
+			strings.Join(mounted.Projects, " and "), d.st.Err.Sanitize(strings.Join(mounted.Paths, ", "))),
+		Hint: d.checkoutAdvice(dir, mounted),
+	}
+}
+
+// checkoutAdvice says how to run the command in another checkout. That must not have production's data, which would be deployed over the
+// fork's.
+func (d *devCmd) checkoutAdvice(dir string, mounted fork.HostMounts) string {
+	again := d.st.Program + " dev --project " + d.parent
+	if len(d.command) > 0 {
+		again += " --"
+	}
+	for _, word := range d.command {
+		again += " " + apply.ShellWord(word)
 	}
 
-	other := apply.ShellWord(d.mounted.Beside(filepath.ToSlash(localpath.WithoutLinks(d.dir))))
-	checkout := fmt.Sprintf("cp -a %s %s", apply.ShellWord(localpath.WithoutLinks(d.dir)), other)
-	if !localpath.IsMissing(filepath.Join(d.dir, ".git")) {
-		checkout = "git worktree add " + other
+	other := apply.ShellWord(mounted.Beside(filepath.ToSlash(dir)))
+	switch {
+	case !localpath.IsMissing(filepath.Join(dir, ".git")):
+		return fmt.Sprintf("work in another checkout: git worktree add %s && cd %[1]s && %s", other, again)
+	case len(mounted.Written) == 0:
+		return fmt.Sprintf("work in another checkout: cp -a %s %s && cd %[2]s && %s", apply.ShellWord(dir), other, again)
 	}
-	d.st.Warn("%s mounts %s on its machine. If that is this one, what you change there reaches production at once.\n"+
-		"Work in another checkout instead: %s && cd %s && %s dev --project %[1]s",
-		d.parent, d.st.Err.Sanitize(strings.Join(d.mounted.Paths, ", ")), checkout, other, d.st.Program)
+	return fmt.Sprintf("copy the project to %s, without any data that is in %s, and then run this there: %s",
+		other, d.st.Err.Sanitize(strings.Join(mounted.Written, ", ")), again)
 }
 
 // enter creates or reuses the user's fork, and waits until it's ready.
@@ -229,7 +250,6 @@ func (d *devCmd) development(st *cmdutil.Streams) watch.Development {
 
 	dev := watch.Development{Env: e, Dir: d.dir, Written: writtenDirectories}
 	dev.Log = func(line string) { st.Info("%s", st.Err.Sanitize(line)) }
-	dev.Skip = d.mounted.Written
 	if d.isCompose {
 		dev.Load = func(ctx context.Context) (*source.Files, error) { return d.load(ctx, st) }
 	} else {

@@ -80,17 +80,27 @@ func (d *devCmd) runLocally(ctx context.Context, command []string) error {
 	return runWithSignals(ctx, cmd)
 }
 
-// approve asks before the command gets variables that are new to this machine, if another editor may have chosen them.
+// approve asks before the command gets variables that are new to this machine, if another editor may have chosen them, or if they have
+// production's credentials.
 func (d *devCmd) approve(ctx context.Context, appName string, env fork.LocalEnv) error {
 	saved, _ := cmdutil.CurrentTarget() // the client has reported any error
-	names := env.Unapproved(saved.Approved[appName])
-	if len(names) == 0 {
+	ofProduction := appName + " in production"
+	foreign := env.Foreign.Unapproved(saved.Approved[appName])
+	credentials := env.Credentials.Unapproved(saved.Approved[ofProduction])
+	if len(foreign)+len(credentials) == 0 {
 		return nil
 	}
 
-	if !d.yes && d.mayHaveEditors(ctx) {
-		effect := fmt.Sprintf("give your command new or changed variables that any editor of %s can set, and that can make it run "+
-			"their code: %s", d.parent, d.st.Err.Sanitize(strings.Join(names, ", ")))
+	var gifts []string
+	if len(credentials) > 0 {
+		gifts = append(gifts, "production's values, with which it can act in production's name: "+strings.Join(credentials, ", "))
+	}
+	if len(foreign) > 0 && !d.yes && d.mayHaveEditors(ctx) {
+		gifts = append(gifts, fmt.Sprintf("new or changed variables that any editor of %s can set, and that can make it run their code: %s",
+			d.parent, strings.Join(foreign, ", ")))
+	}
+	if len(gifts) > 0 && !d.yes {
+		effect := "give your command " + d.st.Err.Sanitize(strings.Join(gifts, "; and "))
 		hint := fmt.Sprintf("if you expect them, run '%s dev --yes -- COMMAND'", d.st.Program)
 		if err := d.st.ConfirmEffect(effect, hint); err != nil {
 			return err
@@ -102,6 +112,7 @@ func (d *devCmd) approve(ctx context.Context, appName string, env fork.LocalEnv)
 			t.Approved = map[string]map[string]string{}
 		}
 		t.Approved[appName] = env.Foreign
+		t.Approved[ofProduction] = env.Credentials
 	})
 	if err != nil {
 		d.st.Warn("can't remember that you have approved of the variables: %v", err)

@@ -57,6 +57,16 @@ func TestDev(t *testing.T) {
 	laptop.script(laptop.dir, brain.ltc("user", "invite", "ann", "--project", "shop", "-q"))
 
 	t.Run("compose", laptop.on(func(laptop *host) { laptop.developShop(brain) }))
+	t.Run("a checkout that production mounts", brain.on(func(h *host) {
+		dir := h.folder("live", map[string]string{
+			"compose.yaml":    "services: {web: {image: cluster/box:1, command: " + devServer + ", volumes: ['./site:/www:ro']}}",
+			"site/index.html": "production",
+		})
+		out := h.script(dir, "ltc compose up -d; ltc dev -- echo has run || true")
+		_, advice, _ := strings.Cut(out, "work in another checkout: ")
+		has(h.t, out, "would reach production at once")
+		has(h.t, h.script(dir, advice), "dev-admin-live", "has run")
+	}))
 	t.Run("command before the first deploy", brain.on(func(h *host) {
 		dir := h.folder("early", map[string]string{"Dockerfile": devDockerfile, "Procfile": "web: " + devServer})
 		h.script(dir, "ltc database create db postgres --project early; ltc database bind web db --project early")

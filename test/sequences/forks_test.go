@@ -76,7 +76,8 @@ func (r *run) useFork(variant string) error {
 	return errors.Join(err, r.checkFork())
 }
 
-// develop runs 'ltc dev' through an edit, kills it, and runs a local command. Its fork stays, and is reused if it's the run's.
+// develop runs 'ltc dev' through an edit, kills it, and runs a local command. It uses a second checkout, since production may mount the
+// first. Its fork stays, and is reused if it's the run's.
 func (r *run) develop(mark ledger) error {
 	project := r.source.project
 	if name := "dev-admin-" + project; r.fork.name != name || !r.canFork("deploy") {
@@ -87,8 +88,8 @@ func (r *run) develop(mark ledger) error {
 	}
 
 	r.write(r.source)
-	r.written = "" // the edit changes it
-	return r.sh(`: >../dev.log; ltc dev --project %s >>../dev.log 2>&1 & dev=$!; trap 'kill -9 $dev || true; cat ../dev.log' EXIT
+	return r.sh(`mkdir -p ../dev-checkout; cp compose.yaml ../dev-checkout; cd ../dev-checkout
+: >../dev.log; ltc dev --project %s >>../dev.log 2>&1 & dev=$!; trap 'kill -9 $dev || true; cat ../dev.log' EXIT
 deployed() {
 	until [ $(grep -c '^Up to date' ../dev.log) = $1 ]; do kill -0 $dev; if grep -q ^error ../dev.log; then exit 1; fi; sleep 0.2; done
 }
