@@ -24,6 +24,8 @@ type ProjectVariables struct {
 	Remembered map[string]Remembered `json:"remembered,omitempty"` // by set of apps; a set has no entry before its first release
 	Removed    map[string]Variable   `json:"removed,omitempty"`    // who has removed a variable that wasn't set again, by name
 
+	Generated []GeneratedSecret `json:"generated,omitempty"` // the parts of Values that forks get anew
+
 	// Provided has the values that Lattice gives to deploys, such as LATTICE_URL_WEB. They are never stored.
 	Provided map[string]string `json:"provided,omitempty"`
 
@@ -54,6 +56,9 @@ type Variable struct {
 
 	// OfFork marks a value that a fork has in place of its parent's. It also wins over the files and the shell.
 	OfFork bool `json:"of_fork,omitempty"`
+
+	// HasNamesakes is set with OfFork if apps have other values under the same name, which they keep.
+	HasNamesakes bool `json:"has_namesakes,omitempty"`
 
 	// Repository is the URL of the repository with which the value was stored, if any. Until it is set again, only that
 	// repository's files get it, and not through env_file.
@@ -140,10 +145,10 @@ func (p ProjectVariables) Env() map[string]string {
 	return env
 }
 
-// ForkEnv is Env for the variables that are OfFork.
+// ForkEnv is Env for the variables that are OfFork, and replace those of apps with the same names.
 func (p ProjectVariables) ForkEnv() map[string]string {
 	env := p.Env()
-	maps.DeleteFunc(env, func(name, _ string) bool { return !p.Values[name].OfFork })
+	maps.DeleteFunc(env, func(name, _ string) bool { return !p.Values[name].OfFork || p.Values[name].HasNamesakes })
 	return env
 }
 
@@ -170,6 +175,7 @@ func (p ProjectVariables) List() []Variable {
 func (p ProjectVariables) Clone() ProjectVariables {
 	next := ProjectVariables{Values: map[string]Variable{}, Remembered: map[string]Remembered{}}
 	next.Provided = maps.Clone(p.Provided)
+	next.Generated = slices.Clone(p.Generated)
 	next.Bound = p.Bound
 	next.Addresses = p.Addresses // never modified
 	next.Removed = map[string]Variable{}
@@ -223,6 +229,8 @@ func (p ProjectVariables) With(c VariablesChange, by Owner, now time.Time) Proje
 		r.Values = slices.DeleteFunc(slices.Clone(r.Values), func(v Variable) bool { return removed[v.Name] })
 		next.Remembered[set] = r
 	}
+
+	next.Generated = GeneratedIn(next.Env(), next.Generated)
 	return next
 }
 

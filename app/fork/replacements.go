@@ -29,6 +29,7 @@ type Replacements struct {
 	values      map[string]string   // for forks, by name
 	former      map[string][]string // the parent's values, by name
 	whole       []string            // the values of the parent's own and remembered variables
+	apps        []app.App           // the parent's
 	credentials map[string]string   // the fork's, by the parent's
 	urls        origins
 	secrets     *strings.Replacer // nil in the zero value
@@ -36,7 +37,7 @@ type Replacements struct {
 
 // NewReplacements returns the replacements for a parent with these variables and apps. values are those for forks, by name.
 func NewReplacements(vars app.ProjectVariables, apps []app.App, values map[string]string) Replacements {
-	r := Replacements{values: values, former: map[string][]string{}}
+	r := Replacements{values: values, apps: apps, former: map[string][]string{}}
 	add := func(name, value string) {
 		if own, differs := values[name]; differs && value != own && value != "" {
 			r.former[name] = append(r.former[name], value)
@@ -152,8 +153,10 @@ func (r Replacements) InApp(a app.App) app.App { return redact.Rewrite(a, r.InTe
 // project with app.Variable.OfFork, because the shell and the files of later deploys still have that copy.
 func (r Replacements) Variables(p app.Project, parent app.ProjectVariables) app.ProjectVariables {
 	vars := parent.Clone()
+	vars.Generated = nil
 	for name, v := range vars.Values {
 		if own := r.InText(v.Value); own != v.Value {
+			v.HasNamesakes = r.hasNamesakes(v)
 			v.Value = own
 			v.OfFork = true
 			vars.Values[name] = v
@@ -172,11 +175,20 @@ func (r Replacements) Variables(p app.Project, parent app.ProjectVariables) app.
 				v.Line = ""
 				v.Replaces = ""
 				v.OfFork = true
+				v.HasNamesakes = r.hasNamesakes(original)
 				vars.Values[v.Name] = v
 			}
 		}
 	}
 	return vars
+}
+
+// hasNamesakes reports whether an app of the parent has another value under the name of v.
+func (r Replacements) hasNamesakes(v app.Variable) bool {
+	return slices.ContainsFunc(r.apps, func(a app.App) bool {
+		value, exists := a.Env[v.Name]
+		return exists && value != v.Value
+	})
 }
 
 // isOnlyCopy reports whether a remembered value spells out something that differs in the fork, and its name has no other value.

@@ -97,3 +97,17 @@ func TestVariablesOfHooksAreReplacedByName(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 }
+
+func TestNamesakesOfACopyKeepTheirValues(t *testing.T) {
+	parent := app.ProjectVariables{
+		Values:    map[string]app.Variable{"PASSWORD": {Name: "PASSWORD", Value: "first-secret"}, "KEY": {Name: "KEY", Value: "first-secret"}},
+		Generated: []app.GeneratedSecret{{Value: "first-secret"}},
+	}
+	other := app.App{Spec: app.Spec{Env: map[string]string{"PASSWORD": "second-secret", "KEY": "first-secret"}}}
+	r := NewReplacements(parent, []app.App{other}, nil).WithCredentials(map[string]string{"first-secret": "own"})
+
+	vars := r.Variables(stagingOfShop(), parent)
+	if got := asJSON(vars.ForkEnv()); got != `{"KEY":"own"}` || strings.Contains(asJSON(vars), "first-secret") {
+		t.Errorf("got %s among %s", got, asJSON(vars))
+	}
+}

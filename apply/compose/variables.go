@@ -219,7 +219,7 @@ func (r *resolver) readServiceFile(entry types.EnvFile, lookup lookupFunc) (map[
 
 	isRemembered := r.recall(&f)
 	for name := range f.values {
-		if v := r.Own[name]; v.OfFork && !IsOption(name) {
+		if v := r.Own[name]; v.OfFork && !v.HasNamesakes && !IsOption(name) {
 			f.values[name] = v.Value
 			r.found[name] = true
 			r.passForeign(v)

@@ -21,10 +21,11 @@ type Target struct {
 	Known   map[string]string // variables of the project that keep their values
 }
 
-// A Project is an ordinary Compose project. Only Variables has secrets.
+// A Project is an ordinary Compose project. Only Variables and Generated have secrets.
 type Project struct {
 	Files     map[string]string // contents by relative path
 	Variables map[string]string // including those of Target.Known that the template defines
+	Generated []app.GeneratedSecret
 	Images    []string
 	URLs      []string
 	Notes     []string

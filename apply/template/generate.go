@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"lattice/app"
 	"lattice/internal/lazy"
 )
 
@@ -27,15 +28,21 @@ type Options struct {
 // Generate returns a value for each definition. In a definition, ${NAME} is the value of another one, or the result of a generator
 // such as ${password:32}. Anything else stays as it is. Errors never contain values.
 func Generate(definitions map[string]string, opts Options) (map[string]string, error) {
+	values, _, err := generateAll(definitions, opts)
+	return values, err
+}
+
+// generateAll is Generate, and also returns the secrets that it has made.
+func generateAll(definitions map[string]string, opts Options) (map[string]string, []app.GeneratedSecret, error) {
 	r := &resolver{Options: opts, definitions: definitions, values: map[string]string{}}
 	for _, name := range slices.Sorted(maps.Keys(definitions)) {
 		value, err := r.value(name)
 		if err != nil {
-			return nil, fmt.Errorf("can't generate the variable %s: %w", name, err)
+			return nil, nil, fmt.Errorf("can't generate the variable %s: %w", name, err)
 		}
 		r.values[name] = value
 	}
-	return r.values, nil
+	return r.values, r.secrets, nil
 }
 
 // A resolver evaluates each definition once.
@@ -45,6 +52,7 @@ type resolver struct {
 	values      map[string]string
 	stack       []string // the definitions that are being evaluated
 	expanded    int      // bytes
+	secrets     []app.GeneratedSecret
 }
 
 func (r *resolver) has(name string) bool {

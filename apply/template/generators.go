@@ -3,12 +3,16 @@ package template
 import (
 	"cmp"
 	"crypto/rand"
+	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"math/big"
+	mathrand "math/rand/v2"
 	"strconv"
 	"strings"
 	"time"
@@ -16,6 +20,7 @@ import (
 
 	"github.com/golang-jwt/jwt/v5"
 
+	"lattice/app"
 	"lattice/internal/lazy"
 )
 
@@ -36,36 +41,59 @@ func (r *resolver) generate(expression string) (string, error) {
 	switch kind {
 	case "domain":
 		return cmp.Or(r.Domain, "localhost"), nil
-	case "uuid":
-		return uuid.NewV4().String(), nil
 	case "username":
-		return randomText(letters, 10), nil
+		return randomText(rand.Reader, letters, 10), nil
 	case "email":
-		return randomText(letters, 10) + "@example.com", nil
+		return randomText(rand.Reader, letters, 10) + "@example.com", nil
 	case "randomPort":
-		return strconv.Itoa(20000 + randomInt(10000)), nil
+		return strconv.Itoa(20000 + randomInt(rand.Reader, 10000)), nil
 	case "timestamp", "timestamps", "timestampms":
 		return timestamp(kind, argument)
 	}
 
-	length, err := strconv.Atoi(argument)
-	if kind == "jwt" && err != nil {
+	if _, noLength := strconv.Atoi(argument); kind == "jwt" && noLength != nil {
 		return r.token(argument)
 	}
+
+	value, err := randomSecret(rand.Reader, expression)
+	r.secrets = append(r.secrets, app.GeneratedSecret{Generator: expression, Value: value, Seed: rand.Text()})
+	return value, err
+}
+
+// Regenerate returns the value that a fork has in place of s, which is always the same. A token keeps its claims, and is signed with s.Key.
+func Regenerate(s app.GeneratedSecret, fork string) (string, error) {
+	source := mathrand.NewChaCha8(sha256.Sum256([]byte(s.Seed + " " + fork))) // it's made for secrets, too
+	if !s.IsToken() {
+		return randomSecret(source, s.Generator)
+	}
+
+	claims := jwt.MapClaims{}
+	if _, _, err := jwt.NewParser().ParseUnverified(s.Value, claims); err != nil {
+		return "", errors.New("a generated token can't be read")
+	}
+	claims["jti"] = randomText(source, letters+digits, 16) // it differs even if its key doesn't
+	return sign(claims, s.Key)
+}
+
+func randomSecret(source io.Reader, expression string) (string, error) {
+	kind, argument, _ := strings.Cut(expression, ":")
+	length, err := strconv.Atoi(argument)
 	validLength := err == nil && length > 0 && length <= maxLength
 	if argument != "" && !validLength {
 		return "", fmt.Errorf("the length in ${%s:LENGTH} must be a number from 1 to %d", kind, maxLength)
 	}
 
 	switch kind {
+	case "uuid":
+		return randomUUID(source), nil
 	case "password":
-		return randomText(letters+digits, cmp.Or(length, 16)), nil
+		return randomText(source, letters+digits, cmp.Or(length, 16)), nil
 	case "hash":
-		return randomText(digits+"abcdef", cmp.Or(length, 8)), nil
+		return randomText(source, digits+"abcdef", cmp.Or(length, 8)), nil
 	case "base64":
-		return base64.StdEncoding.EncodeToString(randomBytes(cmp.Or(length, 32))), nil
+		return base64.StdEncoding.EncodeToString(randomBytes(source, cmp.Or(length, 32))), nil
 	}
-	return hex.EncodeToString(randomBytes(length)), nil // despite its name, ${jwt:32} is a key
+	return hex.EncodeToString(randomBytes(source, length)), nil // despite its name, ${jwt:32} is a key
 }
 
 // token signs a JSON Web Token. The argument is empty, SECRET or SECRET:PAYLOAD, where both are names of variables.
@@ -88,7 +116,13 @@ func (r *resolver) token(argument string) (string, error) {
 	now := time.Now()
 	claims := jwt.MapClaims{"iss": "lattice", "iat": now.Unix(), "exp": now.AddDate(10, 0, 0).Unix()}
 	maps.Copy(claims, given)
-	return jwt.NewWithClaims(jwt.SigningMethodHS256, claims).SignedString([]byte(secret))
+	token, err := sign(claims, secret)
+	r.secrets = append(r.secrets, app.GeneratedSecret{Generator: app.TokenGenerator, Value: token, Key: secret, Seed: rand.Text()})
+	return token, err
+}
+
+func sign(claims jwt.MapClaims, key string) (string, error) {
+	return jwt.NewWithClaims(jwt.SigningMethodHS256, claims).SignedString([]byte(key))
 }
 
 func (r *resolver) parameter(name, fallback string) (string, error) {
@@ -117,21 +151,29 @@ func timestamp(kind, date string) (string, error) {
 	return "", fmt.Errorf("the date in ${%s:DATE} must look like 2030-01-01T00:00:00Z", kind)
 }
 
-func randomText(alphabet string, length int) string {
+func randomText(source io.Reader, alphabet string, length int) string {
 	text := make([]byte, length)
 	for i := range text {
-		text[i] = alphabet[randomInt(len(alphabet))]
+		text[i] = alphabet[randomInt(source, len(alphabet))]
 	}
 	return string(text)
 }
 
-func randomInt(limit int) int {
-	n, _ := rand.Int(rand.Reader, big.NewInt(int64(limit))) // rand.Reader never fails
+func randomInt(source io.Reader, limit int) int {
+	n, _ := rand.Int(source, big.NewInt(int64(limit))) // neither source ever fails
 	return int(n.Int64())
 }
 
-func randomBytes(length int) []byte {
+func randomBytes(source io.Reader, length int) []byte {
 	data := make([]byte, length)
-	rand.Read(data)
+	_, _ = io.ReadFull(source, data) // neither source ever fails
 	return data
+}
+
+// randomUUID returns a UUID of version 4.
+func randomUUID(source io.Reader) string {
+	id := uuid.UUID(randomBytes(source, 16))
+	id[6] = id[6]&0x0f | 0x40
+	id[8] = id[8]&0x3f | 0x80
+	return id.String()
 }

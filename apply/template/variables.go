@@ -72,11 +72,12 @@ func (c *converter) generateVariables() error {
 		}
 	}
 
-	values, err := Generate(definitions, Options{Known: known, Domain: c.hosts[0]})
+	values, secrets, err := generateAll(definitions, Options{Known: known, Domain: c.hosts[0]})
 	if err != nil {
 		return err
 	}
 
+	c.result.Generated = secrets
 	c.result.Variables = map[string]string{}
 	for name := range c.env {
 		c.result.Variables[name] = values[envPrefix+name]

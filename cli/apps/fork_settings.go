@@ -26,7 +26,8 @@ func newForkSettings(st *cmdutil.Streams) *cobra.Command {
 		Long: `Show or change how a project is forked. The settings apply to its new forks, previews, rehearsals and drills.
 
 A scrub command runs in the shell of an app's container, with the parent's code, before any visitor or new
-code sees the data. --scrub, --skip and --allow may be repeated, and replace their lists; none empties one.`,
+code sees the data. --scrub, --skip, --share and --allow may be repeated, and replace their lists; none
+empties one.`,
 		Example: st.Program + " fork settings shop --env STRIPE_KEY=sk_test_123\n" +
 			st.Program + " fork settings shop --secret signing-key=test-signing-key\n" +
 			st.Program + " fork settings shop --scrub 'web=./manage.py anonymize' --skip uploads\n" +
@@ -42,8 +43,9 @@ code sees the data. --scrub, --skip and --allow may be repeated, and replace the
 	fl.StringToStringVar(&change.Secrets, "secret", nil,
 		"give a secret the content of another one of the project in forks, as `NAME=OTHER`; NAME= undoes that")
 	fl.Func("scrub", "scrub the data with `APP=COMMAND`", optionalList(&change.Scrub, cmdutil.ParseAppCommand))
-	fl.Func("skip", "leave `DATA` empty, which is a volume's name or a mounted path",
-		optionalList(&change.Skip, func(text string) (string, error) { return text, nil }))
+	asText := func(text string) (string, error) { return text, nil }
+	fl.Func("skip", "leave `DATA` empty, which is a volume's name or a mounted path", optionalList(&change.Skip, asText))
+	fl.Func("share", "let forks keep the generated value of `VARIABLE`, because the data needs it", optionalList(&change.Share, asText))
 	fl.Func("allow", "allow outgoing connections by a `RULE` as in 'project egress'", optionalList(&change.Allow, app.ParseEgressRule))
 	fl.BoolFunc("rehearse", "try each deploy and automatic update on a fork first; --rehearse=false ends that", optionalBool(&change.Rehearse))
 	out := cmdutil.FormatFlag(cmd)
@@ -105,6 +107,7 @@ func printForkSettings(st *cmdutil.Streams, s app.ForkSettings, out cmdutil.Form
 
 	var t cmdutil.Table
 	addRows(&t, "Variables", cmp.Or(strings.Join(s.Variables, ", "), "the parent's"))
+	addRows(&t, "Shared", strings.Join(s.Share, ", "))
 	addRows(&t, "Secrets", cmp.Or(strings.Join(secrets, ", "), "the parent's"))
 	addRows(&t, "Scrub", commands...)
 	addRows(&t, "Skip", cmp.Or(strings.Join(s.Skip, ", "), "nothing"))

@@ -14,6 +14,12 @@ import (
 	"lattice/leader/deploys"
 )
 
+// A deployment is the request that deploys a template.
+type deployment struct {
+	deploys.Request
+	generated []app.GeneratedSecret // in its variables
+}
+
 // Plan returns what Deploy would do, or why it would refuse.
 func (s *Set) Plan(ctx context.Context, who app.Principal, r app.TemplateRequest) (app.TemplateDeploy, error) {
 	result, _, err := s.prepare(ctx, who, r)
@@ -37,11 +43,11 @@ func (s *Set) Deploy(ctx context.Context, who app.Principal, r app.TemplateReque
 	}
 
 	// A release would only store the variables if it succeeds, but a failed one can leave a database that needs its password.
-	if err := s.cfg.Deploys.AddVariables(who.Owner(), r.Project, request.Variables.Set); err != nil {
+	if err := s.cfg.Deploys.AddVariables(who.Owner(), r.Project, request.Variables.Set, request.generated); err != nil {
 		return result, err
 	}
 	request.Variables = app.VariablesChange{}
-	result.Deploy, _, err = s.cfg.Deploys.Start(request)
+	result.Deploy, _, err = s.cfg.Deploys.Start(request.Request)
 	return result, err
 }
 
@@ -61,7 +67,7 @@ func (s *Set) Export(ctx context.Context, who app.Principal, r app.TemplateReque
 	if err != nil {
 		return details, err
 	}
-	return details, s.cfg.Deploys.AddVariables(who.Owner(), r.Project, added)
+	return details, s.cfg.Deploys.AddVariables(who.Owner(), r.Project, added.values, added.generated)
 }
 
 func (s *Set) wasDeployed(t app.TemplateDetails) bool {
@@ -69,13 +75,14 @@ func (s *Set) wasDeployed(t app.TemplateDetails) bool {
 }
 
 // prepare makes all checks, and changes nothing.
-func (s *Set) prepare(ctx context.Context, who app.Principal, r app.TemplateRequest) (app.TemplateDeploy, deploys.Request, error) {
+func (s *Set) prepare(ctx context.Context, who app.Principal, r app.TemplateRequest) (app.TemplateDeploy, deployment, error) {
 	details, added, err := s.render(who, r)
 	if err != nil {
-		return app.TemplateDeploy{}, deploys.Request{}, err
+		return app.TemplateDeploy{}, deployment{}, err
 	}
 
-	request, err := deploys.RequestFor(who.Name, app.DeployRequest{Project: r.Project, Files: details.Files, Variables: added})
+	request := deployment{generated: added.generated}
+	request.Request, err = deploys.RequestFor(who.Name, app.DeployRequest{Project: r.Project, Files: details.Files, Variables: added.values})
 	if err != nil {
 		return app.TemplateDeploy{}, request, refusal(details, err.Error())
 	}
@@ -89,7 +96,7 @@ func (s *Set) prepare(ctx context.Context, who app.Principal, r app.TemplateRequ
 	// A template has a value for each variable that it needs, so the others are its optional settings.
 	request.Blanks.AreMeant = true
 
-	plan, err := s.cfg.Deploys.Plan(ctx, request)
+	plan, err := s.cfg.Deploys.Plan(ctx, request.Request)
 	if err == nil && plan.Error != "" {
 		reason := strings.TrimSuffix(plan.Error, deploys.DirectoryAdvice) // that advice is for projects that already run
 		reason = strings.ReplaceAll(reason, server.CheckoutDir+"/"+r.Project+"/", "")
@@ -104,43 +111,45 @@ func (s *Set) prepare(ctx context.Context, who app.Principal, r app.TemplateRequ
 }
 
 // render returns the files for a request, and the variables that its project doesn't have yet.
-func (s *Set) render(who app.Principal, r app.TemplateRequest) (details app.TemplateDetails, added map[string]string, err error) {
+func (s *Set) render(who app.Principal, r app.TemplateRequest) (details app.TemplateDetails, added variables, err error) {
 	stored, err := s.cfg.Deploys.VariablesFor(who, r.Project)
 	if err != nil {
-		return details, nil, err
+		return details, variables{}, err
 	}
 
 	known := stored.Env()
 	maps.Copy(known, r.Variables)
-	details, values, err := s.convert(r, known)
+	details, all, err := s.convert(r, known)
 	if err != nil {
-		return details, nil, err
+		return details, variables{}, err
 	}
 	if details.Problem != "" {
-		return details, nil, refusal(details, details.Problem)
+		return details, variables{}, refusal(details, details.Problem)
 	}
 	if err := s.checkUnused(details); err != nil {
-		return details, nil, err
+		return details, variables{}, err
 	}
 
+	values := all.values
 	maps.Copy(values, r.Variables)
-	if added, err = newVariables(r.Project, stored, values); err != nil {
-		return details, nil, err
+	added.generated = all.generated
+	if added.values, err = newVariables(r.Project, stored, values); err != nil {
+		return details, variables{}, err
 	}
-	for _, name := range slices.Sorted(maps.Keys(added)) {
+	for _, name := range slices.Sorted(maps.Keys(added.values)) {
 		if _, isGiven := r.Variables[name]; !isGiven && s.hasVolumes(r.Project) {
-			return details, nil, app.Conflict("the project %s has data but no value for %s, and a new one may not fit that data: "+
+			return details, variables{}, app.Conflict("the project %s has data but no value for %s, and a new one may not fit that data: "+
 				"add -e %[2]s=VALUE, or choose another project", r.Project, printable.Line(name))
 		}
 	}
 	details.Notes = append(details.Notes, s.notesOnValues(r, details, values)...)
-	if kept := len(values) - len(added); kept > 0 {
+	if kept := len(values) - len(added.values); kept > 0 {
 		details.Notes = append(details.Notes,
 			fmt.Sprintf("the project already has %d of the variables, and keeps their values: 'ltc catalog values %s' shows them", kept, r.Project))
 	}
 
-	if _, err := s.cfg.Deploys.CheckVariables(who, r.Project, app.VariablesChange{Set: added}); err != nil {
-		return details, nil, refusal(details, err.Error())
+	if _, err := s.cfg.Deploys.CheckVariables(who, r.Project, app.VariablesChange{Set: added.values}); err != nil {
+		return details, variables{}, refusal(details, err.Error())
 	}
 	return details, added, nil
 }
@@ -156,7 +165,7 @@ func (s *Set) notesOnValues(r app.TemplateRequest, details app.TemplateDetails, 
 
 	_, fresh, _ := s.convert(r, r.Variables) // it has just worked
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		switch value, isDefined := fresh[name]; {
+		switch value, isDefined := fresh.values[name]; {
 		case !isDefined:
 			notes = append(notes, printable.Line(name)+" isn't one of the template's variables, but is set anyway")
 		case strings.Contains(value, host) && !strings.Contains(values[name], host):

@@ -87,17 +87,23 @@ func (s *Set) Show(who app.Principal, r app.TemplateRequest) (app.TemplateDetail
 	return details, err
 }
 
+// variables are values for a project, with the secrets that were generated for them.
+type variables struct {
+	values    map[string]string
+	generated []app.GeneratedSecret
+}
+
 // convert returns the files and the variables for a request. If the template is at fault, that is in the details.
-func (s *Set) convert(r app.TemplateRequest, known map[string]string) (details app.TemplateDetails, _ map[string]string, _ error) {
+func (s *Set) convert(r app.TemplateRequest, known map[string]string) (details app.TemplateDetails, _ variables, _ error) {
 	t, source, err := s.find(r.Template)
 	if err != nil {
-		return details, nil, err
+		return details, variables{}, err
 	}
 	if err := (app.Project{Name: r.Project}).Validate(); err != nil {
-		return details, nil, err
+		return details, variables{}, err
 	}
 	if err := checkHost(r.Host); err != nil {
-		return details, nil, err
+		return details, variables{}, err
 	}
 
 	target := template.Target{Project: r.Project, Host: r.Host, Known: known, Routers: s.cfg.Routers()}
@@ -115,7 +121,7 @@ func (s *Set) convert(r app.TemplateRequest, known map[string]string) (details a
 	if err != nil {
 		details.Problem = printable.Line(err.Error())
 	}
-	return details, p.Variables, nil
+	return details, variables{p.Variables, p.Generated}, nil
 }
 
 func checkHost(host string) error {

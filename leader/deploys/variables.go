@@ -189,8 +189,9 @@ func (r *Runner) StoreVariables(by app.Owner, project string, change app.Variabl
 	})
 }
 
-// AddVariables is StoreVariables for new variables. If one of them exists, it stores none, and returns an ErrConflict.
-func (r *Runner) AddVariables(by app.Owner, project string, values map[string]string) error {
+// AddVariables is StoreVariables for new variables, which may contain generated secrets. If one of them exists, it stores none, and
+// returns an ErrConflict.
+func (r *Runner) AddVariables(by app.Owner, project string, values map[string]string, generated []app.GeneratedSecret) error {
 	return r.editVariables(project, "", func(vars app.ProjectVariables) (app.ProjectVariables, error) {
 		for name := range values {
 			if _, exists := vars.Values[name]; exists {
@@ -198,6 +199,7 @@ func (r *Runner) AddVariables(by app.Owner, project string, values map[string]st
 			}
 		}
 
+		vars.Generated = slices.Concat(vars.Generated, generated)
 		next := vars.With(app.VariablesChange{Set: values}, by, time.Now().UTC())
 		return next, next.Validate()
 	})

@@ -24,6 +24,7 @@ type order struct {
 	apps         []app.App // of the parent
 	variables    map[string]string
 	replacements fork.Replacements
+	renewed      []string             // the variables that get new generated values
 	logins       databases.ForkLogins // see withLogins
 	progress     func(string)
 }
@@ -152,6 +153,9 @@ func (m *Manager) prepare(ctx context.Context, p app.Project) (o order, err erro
 		return o, err
 	}
 	o.replacements = fork.NewReplacements(vars, o.apps, o.variables).WithURLs(p, m.statusesIn(o.parent.Name), m.cfg.Routers())
+	if o, err = o.withRenewedSecrets(vars); err != nil {
+		return o, err
+	}
 
 	for _, a := range o.apps {
 		if r := a.Rollout; r != nil && !r.Ended() && r.Strategy == app.Canary {
@@ -269,6 +273,7 @@ func (m *Manager) create(ctx context.Context, o order) error {
 	o.project, err = m.edit(name, func(p *app.Project) {
 		p.Fork.State = app.ForkStarting
 		p.Fork.LeftOut = leftOut
+		p.Fork.Notes = slices.Concat(p.Fork.Notes, fork.RenewalNotes(p.Fork, o.renewed))
 		p.Fork.ReplacedSecrets = secrets.replacedSecrets(p.Fork)
 	})
 	if err != nil {

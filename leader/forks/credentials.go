@@ -9,6 +9,7 @@ import (
 	"lattice/app/fork"
 	"lattice/app/sessions"
 	"lattice/apply/database"
+	"lattice/apply/template"
 )
 
 // This file gives a fork its own credentials in place of those that Lattice has made for its parent, and makes its data accept them.
@@ -17,6 +18,27 @@ import (
 func (m *Manager) withLogins(ctx context.Context, o order) (_ order, err error) {
 	o.logins, err = m.cfg.Databases.LoginsFor(ctx, o.project)
 	o.replacements = o.replacements.WithCredentials(o.logins.Own)
+	return o, err
+}
+
+// withRenewedSecrets returns o with new values for the secrets that templates have generated. vars are the parent's. A fork that is being
+// refreshed has its own already.
+func (o order) withRenewedSecrets(vars app.ProjectVariables) (order, error) {
+	if o.project.Fork.State != app.ForkCreating {
+		return o, nil
+	}
+
+	own, renewed, err := fork.Renewal{
+		Parent:    o.parent,
+		Variables: vars.Env(),
+		Generated: vars.Generated,
+		Apps:      o.apps,
+		Values:    o.variables,
+		HasData:   o.project.Fork.Source.HasData() && len(fork.PlanData(o.project, o.apps, o.parent.Forks.Skip)) > 0,
+		Generate:  func(s app.GeneratedSecret) (string, error) { return template.Regenerate(s, o.project.Name) },
+	}.Credentials()
+	o.replacements = o.replacements.WithCredentials(own)
+	o.renewed = renewed
 	return o, err
 }
 

@@ -400,6 +400,15 @@ func (m *Manager) checkSettings(who app.Principal, p app.Project, c app.ForkSett
 			return err
 		}
 	}
+	if c.Share != nil {
+		vars, err := m.cfg.Deploys.Variables(p.Name)
+		if err != nil {
+			return err
+		}
+		if err := fork.CheckShared(p.Name, vars.Env(), *c.Share); err != nil {
+			return err
+		}
+	}
 	if c.Secrets != nil {
 		if err := m.checkSecrets(p.Name, c.Apply(p.Forks).Secrets); err != nil {
 			return err

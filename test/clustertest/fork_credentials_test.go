@@ -191,3 +191,45 @@ func TestForksReplaceValuesFromEnvFiles(t *testing.T) {
 	}
 	expect("after a deploy on the brain", "mine pay://test 2")
 }
+
+func TestForksOfATemplateGetNewSecrets(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	c := clustertest.NewWithCell(t)
+	ctx := t.Context()
+	editor := addUser(t, c, "editor", "shop")
+	must(0, c.PushImage("cluster/shop/web", c.Ready.Token))(t)
+	must(c.UploadCatalog(ctx, "ours", false, tarOf("wiki/template.toml", `
+variables.session = "${password:32}"
+config.env = {SESSION_SECRET = "${session}", URL = "db://${session}", ENCRYPTION_KEY = "${base64:32}", DB_NAME = "${password}"}`,
+		"wiki/compose.yaml", "services: {web: {image: cluster/shop/web, env_file: .env, volumes: ['data:/data']}}\nvolumes: {data: {}}")))(t)
+	result := must(editor.DeployTemplate(ctx, app.TemplateRequest{Template: "wiki", Project: "shop"}))(t)
+	expectDeploy(t, c.Client, result.Deploy, app.ReleaseSucceeded, "")
+	parents := c.Status("web.shop").App.Env
+
+	expectShared := func(name string, source app.ForkSource, want string) {
+		t.Helper()
+		must(editor.CreateFork(ctx, "shop", app.ForkRequest{Name: name, Source: source}))(t)
+		f := must(editor.AwaitFork(ctx, name, ignoreStep))(t)
+		own := c.Status("web." + name).App.Env
+		all := encoded([]any{must(c.VariableValues(ctx, name))(t), must(c.Revisions(ctx, "web."+name))(t)})
+
+		var shared []string
+		for _, variable := range []string{"DB_NAME", "ENCRYPTION_KEY", "SESSION_SECRET"} {
+			if strings.Contains(all, parents[variable]) || len(own[variable]) != len(parents[variable]) {
+				shared = append(shared, variable)
+			}
+		}
+		if strings.Join(shared, " ") != want || own["URL"] != "db://"+own["SESSION_SECRET"] || f.Error != "" {
+			t.Errorf("%s shares %q, and has %v and the error %q", name, shared, own, f.Error)
+		}
+	}
+	expectShared("bare-shop", app.ForkSource{NoData: true}, "DB_NAME")
+
+	_, err := editor.CreateFork(ctx, "shop", app.ForkRequest{Name: "staging"})
+	expectCatalogError(t, err, "ltc fork settings shop --share ENCRYPTION_KEY")
+	_, err = editor.ChangeForkSettings(ctx, "shop", app.ForkSettingsChange{Share: &[]string{"MISSPELT"}})
+	expectCatalogError(t, err, "has no variable")
+	must(editor.ChangeForkSettings(ctx, "shop", app.ForkSettingsChange{Share: &[]string{"ENCRYPTION_KEY"}}))(t)
+	expectShared("staging-shop", app.ForkSource{}, "DB_NAME ENCRYPTION_KEY")
+}

@@ -371,6 +371,10 @@ func (s *shop) forkOrRefresh() error {
 	}
 
 	s.hasFork = true
+	const password = "$(ltc exec db.%s -- sh -c 'echo $POSTGRES_PASSWORD' </dev/null)"
+	if err := s.sh(`own=`+password+`; test "$own" != "`+password+`"`, name, s.project); err != nil {
+		return violated(forkFailed, "it has its parent's password: %v", err)
+	}
 	return s.checkRows(name)
 }
 

@@ -10,10 +10,11 @@ import { shell } from '../format.js';
 export const saveForkSettings = (project, change) => call('PATCH', `/projects/${project}/fork-settings`, change);
 
 export function ForkSettings({ project, settings, load }) {
-  const { variables, secrets = {}, scrub, skip, allow, rehearse } = settings;
+  const { variables, share, secrets = {}, scrub, skip, allow, rehearse } = settings;
   const replaced = Object.entries(secrets).map(([name, other]) => `${other} for ${name}`);
   const rows = [
     ['Variables that differ', variables ? html`<code>${variables.join(', ')}</code>` : 'None'],
+    ['Generated values that forks keep', share ? html`<code>${share.join(', ')}</code>` : 'None'],
     ['Secrets that differ', replaced.join(', ') || 'None'],
     ['Scrub commands', scrub?.map((c) => html`<div><code>${scriptOf(c)}</code> in ${c.app}</div>`) ?? 'None'],
     ['Skipped data', skip?.join(', ') ?? 'None'],
@@ -43,6 +44,7 @@ function changeOf(f, before) {
       .split('\n')
       .map((line) => line.trim())
       .filter(Boolean);
+  if (f.share !== before.share) change.share = words(f.share);
   if (f.allow !== before.allow) change.allow = words(f.allow);
   if (f.rehearse !== before.rehearse) change.rehearse = f.rehearse;
   return change;
@@ -53,12 +55,13 @@ function changeOf(f, before) {
  * @param {{ name: string, value?: string }[]} variables
  * @param {API.ForkSettingsChange} change
  */
-function commandOf(project, variables, { unset, scrub, skip, allow, rehearse }) {
+function commandOf(project, variables, { unset, share, scrub, skip, allow, rehearse }) {
   const scripts = scrub?.map((c) => `${c.app}=${scriptOf(c)}`);
   const parts = [
     'ltc fork settings ' + project,
     ...variables.filter((v) => v.name && v.value !== undefined).map((v) => `--env ${shell(v.name.trim())}=…`),
     ...unset.map((name) => '--unset-env ' + shell(name)),
+    share && listFlags('share', share),
     scripts && listFlags('scrub', scripts),
     skip && listFlags('skip', skip),
     allow && listFlags('allow', allow),
@@ -67,9 +70,10 @@ function commandOf(project, variables, { unset, scrub, skip, allow, rehearse }) 
   return parts.filter(Boolean).join(' ');
 }
 
-function edit(project, { variables = [], scrub = [], skip = [], allow = [], rehearse = false }, done) {
+function edit(project, { variables = [], share = [], scrub = [], skip = [], allow = [], rehearse = false }, done) {
   const before = {
     variables: variables.map((name) => ({ name, fixed: true, hint: 'unchanged' })),
+    share: share.join(' '),
     scrub,
     skip: skip.join('\n'),
     allow: allow.join(' '),
@@ -87,6 +91,13 @@ function edit(project, { variables = [], scrub = [], skip = [], allow = [], rehe
           <span class="hint">Give forks test keys instead of the real ones.</span>
           <${Variables} project=${project} list=${f.variables} set=${(list) => set('variables', list)} />
         </fieldset>
+        <${Field}
+          f=${f}
+          s=${set}
+          name="share"
+          label="Generated values that forks keep"
+          hint="Variables that the data needs, such as ENCRYPTION_KEY. Forks get new values for a template's other secrets."
+        />
         <${Scrub} project=${project} list=${f.scrub} set=${(list) => set('scrub', list)} />
         <label class="field">
           Skipped data <span class="hint">Volumes or mounted paths that start empty, one on each line.</span>
