@@ -15,11 +15,14 @@ const (
 	UpdateSettleTime = 3 * time.Second
 )
 
-// A Baseline is what an app did before an update. Without a health check, the new version must do the same on the ports
-// that it still declares. The zero value asks for nothing.
+// A Baseline is what an app did before an update. The new version must do the same wherever the app's routes lead now, and
+// without a health check also on the other ports that it still declares. The zero value asks for nothing.
 type Baseline struct {
 	Ports []int `json:"ports,omitempty"` // the declared TCP ports that were open
 	HTTP  []int `json:"http,omitempty"`  // the ports among them that answered an HTTP request, with any status
+
+	// Routes are the ports behind the routes and published ports that the update keeps.
+	Routes []RoutedPort `json:"routes,omitempty"`
 
 	// Surveying is the ID of the old instance whose cell has yet to report a Survey. It is empty once the lists are final.
 	Surveying string `json:"surveying,omitempty"`
@@ -31,8 +34,8 @@ type Survey struct {
 	Baseline Baseline `json:"baseline"`
 }
 
-// HasImpliedChecks reports whether an update to a is checked against a Baseline. That is so for a Compose service without
-// a health check, and for an app whose only check connects to a port.
+// HasImpliedChecks reports whether an update to a is checked against a whole Baseline. That is so for a Compose service
+// without a health check, and for an app whose only check connects to a port.
 func (a *App) HasImpliedChecks() bool {
 	hasOwnCheck := a.ReadinessCheck() != nil || a.Startup != nil
 	return !a.NoImpliedChecks && !hasOwnCheck && (a.Compose || a.Check.Type == CheckPort)

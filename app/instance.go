@@ -236,6 +236,9 @@ type PullProgress struct {
 type PortMapping struct {
 	Container int `json:"container"` // port in the container
 	Host      int `json:"host"`      // 0: closed, because all routers use the private network
+
+	// StandIn is the port that really gets the traffic for Container, or 0. Only routers set it; see WithStandIns.
+	StandIn int `json:"-"`
 }
 
 // CellState is the brain's view of a cell's health.

@@ -251,7 +251,7 @@ func (in Instance) ReasonText(now time.Time) string {
 		return in.Reason + ", restart in " + human.Age(in.RetryAt.Sub(now))
 	case in.WaitsForRoom(), in.Unready, in.Cause == CauseClosedPort, in.Cause == CauseTurn, in.Cause == CausePeer, in.Cause == CauseAtWork:
 		return in.Reason
-	case in.Settling && (in.Cause == CauseStarting || in.Cause == CauseReadyTimeout):
+	case (in.Settling || in.NotListening) && (in.Cause == CauseStarting || in.Cause == CauseReadyTimeout):
 		return in.Reason
 	case in.State == Running && in.KeepsCrashing(now):
 		return fmt.Sprintf("crashed %d times, last: %s", in.Crashes, in.Reason)

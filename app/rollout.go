@@ -61,7 +61,7 @@ type Rollout struct {
 
 	Data RolloutData `json:"data,omitzero"`
 
-	Baseline Baseline `json:"baseline,omitzero"` // zero if the new revision has a health check, and for a rollback
+	Baseline Baseline `json:"baseline,omitzero"` // zero for a rollback
 
 	// Down lists the indexes of the instances that were down, while others were healthy, when the rollout began or
 	// IgnoreDown was set.

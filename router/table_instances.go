@@ -163,6 +163,7 @@ func newBackend(in *app.Instance, port int, local func(cell string) bool) *app.B
 	}
 
 	p := in.Ports[at]
+	p.Container = cmp.Or(p.StandIn, p.Container)
 	b := &app.Backend{App: in.App, Index: in.Index, Instance: InstanceID(in), Port: p.Container, StopsWhenIdle: in.StopsWhenIdle()}
 	switch {
 	case in.IP != "" && (p.Host == 0 || local(in.Cell)):

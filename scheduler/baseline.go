@@ -1,6 +1,8 @@
 package scheduler
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"lattice/app"
@@ -11,39 +13,72 @@ import (
 // Without a health check, a new version must do what the old one did. When a rollout begins, the cell of one old instance
 // surveys that instance, which isn't stopped meanwhile. The result is stored in the rollout, and goes to the cells of the
 // new instances. These report an instance as started, or a Compose service as settled, only once it meets the baseline.
+// With a health check, there is no survey, and a new version only has to open the ports behind the routes that have worked.
 
 // surveyTimeout is how long a rollout waits for a survey. After that, it goes by the last report of the old instance.
 const surveyTimeout = 5 * time.Second
 
 // newBaseline returns the baseline with which the rollout of a begins. now is the app before the change.
 func (s *Scheduler) newBaseline(now, a app.App) (b app.Baseline) {
-	if !a.HasImpliedChecks() {
+	hasOwnCheck := !a.HasImpliedChecks()
+	if a.NoImpliedChecks || (hasOwnCheck && a.IsDatabase()) {
 		return b
 	}
-	if r := now.Rollout; r != nil && r.State != app.RolloutDone { // the old instances may be gone, or not back yet
-		b = mergeBaselines(b, r.Baseline)
+
+	// After an unfinished rollout, the old instances may be gone, or not back yet.
+	var earlier app.Baseline
+	if r := now.Rollout; r != nil && r.State != app.RolloutDone {
+		earlier = r.Baseline
 	}
+	b = mergeBaselines(b, earlier)
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
+	primary := cmp.Or(now.Ports...)
 	for p := range s.placementsOf(a.Name) {
 		if p.Revision != a.Rollout.From || p.Ended != nil {
 			continue
 		}
 
 		in, _ := s.reportedInstance(p)
+		if len(in.Ports) > 0 {
+			primary = in.Ports[0].Container
+		}
 		b.Ports = placement.Union(b.Ports, app.OpenPorts(in.Ports, in.Listeners))
-		if s.canSurvey(p) && (b.Surveying == "" || in.Accepting()) {
+		if !hasOwnCheck && s.canSurvey(p) && (b.Surveying == "" || in.Accepting()) {
 			b.Surveying = p.ID
 		}
+	}
+
+	b.Routes = sinceLastGood(app.RoutedPorts(now, a, primary), earlier.Routes, b.Ports)
+	if !hasOwnCheck {
+		return b
+	}
+
+	// The app's own check decides about everything but the routes.
+	b.Routes = slices.DeleteFunc(b.Routes, func(r app.RoutedPort) bool { return !slices.Contains(b.Ports, r.From) })
+	if len(b.Routes) == 0 {
+		return app.Baseline{}
 	}
 	return b
 }
 
-// mergeBaselines returns a final baseline that asks for everything in a and b.
+// sinceLastGood returns routes with the ports that they had before an unfinished rollout moved them. open has the ports that have worked.
+func sinceLastGood(routes, earlier []app.RoutedPort, open []int) []app.RoutedPort {
+	for i, r := range routes {
+		j := slices.IndexFunc(earlier, func(e app.RoutedPort) bool { return e.To == r.From && e.IsDefault == r.IsDefault })
+		if j >= 0 && !slices.Contains(open, r.From) {
+			routes[i].From = earlier[j].From
+			routes[i].StandsIn = earlier[j].StandsIn && r.StandsIn
+		}
+	}
+	return routes
+}
+
+// mergeBaselines returns a final baseline with the ports of a and b, and the routes of a.
 func mergeBaselines(a, b app.Baseline) app.Baseline {
-	return app.Baseline{Ports: placement.Union(a.Ports, b.Ports), HTTP: placement.Union(a.HTTP, b.HTTP)}
+	return app.Baseline{Ports: placement.Union(a.Ports, b.Ports), HTTP: placement.Union(a.HTTP, b.HTTP), Routes: a.Routes}
 }
 
 // canSurvey reports whether a survey of a placement can be expected. The caller holds s.mu.
@@ -101,6 +136,14 @@ func addTrial(as *wire.Assignment, a app.App) {
 	if isOnTrial(&a, as.App.Revision) {
 		as.Trial = &a.Rollout.Baseline
 	}
+}
+
+// owesBaseline reports whether an instance that may be ready has yet to meet the baseline of the rollout of a.
+func owesBaseline(a *app.App, in app.Instance) bool {
+	if !isOnTrial(a, in.Revision) {
+		return false
+	}
+	return in.Settling || (in.NotListening && !a.HasImpliedChecks() && len(a.Rollout.Baseline.Routes) > 0)
 }
 
 // isOnTrial reports whether a is being rolled out to a revision.

@@ -97,7 +97,7 @@ func (s *Scheduler) observedInstances(name string, now time.Time) (placed []plac
 			Busy:        mayServe || (known && in.Started() && (!draining || d.busy(now))),
 		}
 
-		if in.Settling && isOnTrial(&a, p.Revision) && x.Health == placement.Healthy {
+		if owesBaseline(&a, in) && x.Health == placement.Healthy {
 			x.Health = placement.Unhealthy
 		}
 		if surveyed(&a) == p.ID {

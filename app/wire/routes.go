@@ -66,6 +66,9 @@ type RouteConfig struct {
 
 	PortRoutes []app.PortRoute `json:"port_routes,omitempty"`
 
+	// StandIns is the result of App.StandIns.
+	StandIns []app.RoutedPort `json:"stand_ins,omitempty"`
+
 	PortsClosed bool `json:"ports_closed,omitempty"` // Status.PortsClosed
 
 	Access     app.AccessRules `json:"access,omitzero"`
@@ -192,6 +195,7 @@ func NewRouteConfig(s app.Status) RouteConfig {
 	r.NoAddress = s.App.HostNetwork || s.App.NetworkOf != "" || s.App.NoNetwork
 	r.ProjectHosts = s.App.ProjectHosts
 	r.PortRoutes = s.App.PortRoutes
+	r.StandIns = s.App.StandIns()
 	r.ProcessOf = s.App.ProcessOf
 	r.ChosenPorts = s.App.ChosenPorts
 	r.PortsClosed = s.PortsClosed
@@ -211,6 +215,7 @@ func NewRouteConfig(s app.Status) RouteConfig {
 func (r RouteConfig) Status(buffer []app.Instance) app.Status {
 	instances := slices.Grow(buffer[:0], len(r.Instances))
 	for _, in := range r.Instances {
+		in.Ports = app.WithStandIns(in.Ports, r.StandIns)
 		instances = append(instances, in.Instance())
 	}
 	if slices.Equal(r.Access.BasicAuth, r.ForkAuth) {

@@ -22,7 +22,7 @@ func (w *PortWarnings) Update(p apply.Progress, s app.Status) {
 	}
 
 	for _, in := range CurrentContainers(s) {
-		isAwaited := in.Settling && (in.Cause == app.CauseStarting || in.Cause == app.CauseAtWork)
+		isAwaited := (in.Settling || in.NotListening) && (in.Cause == app.CauseStarting || in.Cause == app.CauseAtWork)
 		if !isAwaited || len(WrongPorts(s)) > 0 {
 			continue
 		}

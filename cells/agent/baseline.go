@@ -71,17 +71,37 @@ func (in *instance) awaitBaseline(ctx context.Context, s *lifecycle.State) error
 		return ctx.Err()
 	}
 
-	_, err = health.Watch(ctx, trialTarget{in.target(s)}, health.Trial(&s.Assignment.App), func(v health.Verdict) {
+	hasNoted := false
+	_, err = health.Watch(ctx, &trialTarget{target: in.target(s)}, health.Trial(&s.Assignment.App), func(v health.Verdict) {
+		hasNoted = true
 		in.send(lifecycle.Noted{Reason: v.Reason, Cause: v.Cause})
 	})
-	in.send(lifecycle.Noted{})
+
+	// Otherwise the note is that of the health check.
+	if hasNoted {
+		in.send(lifecycle.Noted{})
+	}
 	return err
 }
 
 // A trialTarget is a health.Target whose probes compare the container with its baseline.
-type trialTarget struct{ *target }
+type trialTarget struct {
+	*target
+	wasReady   bool
+	unreadyFor time.Duration
+}
 
-func (t trialTarget) Probe(ctx context.Context, _ app.Check) error {
+// Age counts from the time at which a Compose service first passed its health check. Until then, that check says how long to wait.
+func (t *trialTarget) Age() time.Duration {
+	age := t.target.Age()
+	t.wasReady = t.wasReady || !t.s.Assignment.App.Compose || !t.in.state().Unready
+	if !t.wasReady {
+		t.unreadyFor = age
+	}
+	return age - t.unreadyFor
+}
+
+func (t *trialTarget) Probe(ctx context.Context, _ app.Check) error {
 	ctx, cancel := context.WithTimeout(ctx, newAnswerTimeout)
 	defer cancel()
 
@@ -89,9 +109,9 @@ func (t trialTarget) Probe(ctx context.Context, _ app.Check) error {
 	a := &now.Assignment.App
 	prober := t.in.agent.prober
 	listeners := t.listeners(ctx)
-	ports := health.RequiredPorts(now.Baseline(), a, t.s.Attachment.Ports, listeners)
+	required := health.Required(now.Baseline(), a, t.s.Attachment.Ports, listeners)
 
-	for _, closed := range app.FindClosedPorts(ports, listeners) {
+	for _, closed := range app.FindClosedPorts(required.Ports, listeners) {
 		isUnlisted := len(listeners) >= app.MaxListeners && prober.ProbeTCP(ctx, t.s.Attachment.IP, closed.Port) == nil
 		if !isUnlisted {
 			t.scanSometimes(ctx)
@@ -99,10 +119,7 @@ func (t trialTarget) Probe(ctx context.Context, _ app.Check) error {
 		}
 	}
 
-	for _, port := range ports {
-		if !slices.Contains(now.Baseline().HTTP, port) {
-			continue
-		}
+	for _, port := range required.HTTP {
 		if !health.MaySpeakHTTP(port, listeners) {
 			return fmt.Errorf("port %d is open, but not for HTTP", port)
 		}

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -53,8 +54,37 @@ func (p *Prober) ProbeAnswer(ctx context.Context, port int, a *app.App, l cells.
 	return nil
 }
 
-// RequiredPorts returns the ports of a baseline that a new version must open, given the ports that it declares and its listeners.
-func RequiredPorts(b app.Baseline, a *app.App, declared []app.PortMapping, listeners []app.Listener) []int {
+// Required returns the ports that a new version must open to meet a baseline, and those among them that must answer HTTP. declared are
+// its ports, with the primary one first.
+func Required(b app.Baseline, a *app.App, declared []app.PortMapping, listeners []app.Listener) (required app.Baseline) {
+	require := func(port, former int) {
+		required.Ports = append(required.Ports, port)
+		if slices.Contains(b.HTTP, former) {
+			required.HTTP = append(required.HTTP, port)
+		}
+	}
+
+	if a.HasImpliedChecks() {
+		for _, port := range keptPorts(b, a, declared, listeners) {
+			require(port, port)
+		}
+	}
+
+	for _, r := range b.Routes {
+		// An app with its own check gets no survey.
+		hasServedHTTP := slices.Contains(b.HTTP, r.From) || (!a.HasImpliedChecks() && MaySpeakHTTP(r.From, nil))
+		if slices.Contains(b.Ports, r.From) && (!r.IsDefault || hasServedHTTP) {
+			require(cmp.Or(r.To, declared[0].Container), r.From)
+		}
+	}
+
+	required.Ports = slices.Compact(slices.Sorted(slices.Values(required.Ports)))
+	required.HTTP = slices.Compact(slices.Sorted(slices.Values(required.HTTP)))
+	return required
+}
+
+// keptPorts returns the open ports of a baseline that a new version still declares.
+func keptPorts(b app.Baseline, a *app.App, declared []app.PortMapping, listeners []app.Listener) []int {
 	// A port that only the image names, and to which nothing is routed, may have been changed in the program's own configuration.
 	mayMove := len(a.Ports) == 0 && a.NoRoutes && len(a.PortRoutes) == 0 && slices.ContainsFunc(listeners, app.Listener.IsPublic)
 	open := app.OpenPorts(declared, listeners)
@@ -68,18 +98,24 @@ func RequiredPorts(b app.Baseline, a *app.App, declared []app.PortMapping, liste
 // Trial returns the policy for a new version that has to meet a baseline. The only final verdict is healthy. After the start
 // timeout, the verdict is app.CauseReadyTimeout, which fails the rollout. A container that is visibly at work gets more time.
 func Trial(a *app.App) Policy {
-	t := &trial{hasData: a.WritesData()}
+	t := &trial{hasData: a.WritesData(), hasOwnCheck: !a.HasImpliedChecks()}
 	t.longest = app.DefaultStartupInterval
 	t.limit = StartTimeout(a)
 	if t.limit == app.DefaultStartTimeout {
 		t.work = &workWatch{noticed: true}
+	}
+
+	// The readiness check of an app only begins after the trial, which therefore has to allow for it.
+	if !a.Compose && a.ReadinessCheck() != nil {
+		t.limit = max(t.limit, minReadyTimeout)
 	}
 	return t
 }
 
 type trial struct {
 	startup
-	hasData bool
+	hasData     bool
+	hasOwnCheck bool
 }
 
 func (t *trial) record(err error, _, age time.Duration) Verdict {
@@ -90,8 +126,11 @@ func (t *trial) record(err error, _, age time.Duration) Verdict {
 	case err == nil:
 		return Verdict{Status: app.HealthHealthy, final: true}
 	case isLate && !atWork:
-		reason := fmt.Sprintf("%v, unlike in the previous version; if that's intended, or it needs more time, "+
-			"add a health check or set no_implied_checks (see docs/guides/checks.md)", err)
+		advice := "if it needs more time, add a health check; if that's intended, set no_implied_checks"
+		if t.hasOwnCheck {
+			advice = "if that's intended, remove the route or set no_implied_checks"
+		}
+		reason := fmt.Sprintf("%v, so it can't take over from the previous version; %s (see docs/guides/checks.md)", err, advice)
 		return Verdict{Status: app.HealthUnhealthy, Reason: reason, Cause: app.CauseReadyTimeout}
 	case isLate && t.hasData:
 		return Verdict{Status: app.HealthStarting, Reason: t.work.explain(err), Cause: app.CauseAtWork}

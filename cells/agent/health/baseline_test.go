@@ -22,7 +22,7 @@ func TestMaySpeakHTTP(t *testing.T) {
 	}
 }
 
-func TestRequiredPorts(t *testing.T) {
+func TestKeptPorts(t *testing.T) {
 	for name, tt := range map[string]struct {
 		inFile   []int
 		noRoutes bool
@@ -37,8 +37,34 @@ func TestRequiredPorts(t *testing.T) {
 	} {
 		a := app.App{Spec: app.Spec{Ports: tt.inFile}, Routing: app.Routing{NoRoutes: tt.noRoutes}}
 		declared := []app.PortMapping{{Container: 80}, {Container: 443}}
-		if got := RequiredPorts(app.Baseline{Ports: []int{80, 90}}, &a, declared, listening("", tt.address)); !slices.Equal(got, tt.want) {
+		if got := keptPorts(app.Baseline{Ports: []int{80, 90}}, &a, declared, listening("", tt.address)); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: got %v, want %v", name, got, tt.want)
+		}
+	}
+}
+
+func TestRequiredPortsFollowTheRoutes(t *testing.T) {
+	for name, tt := range map[string]struct {
+		route              app.RoutedPort
+		hasOwnCheck        bool
+		wantPorts, wantWeb []int
+	}{
+		"moved":                   {route: app.RoutedPort{From: 80, To: 3000}, wantPorts: []int{3000}, wantWeb: []int{3000}},
+		"to the image's port":     {route: app.RoutedPort{From: 80, IsDefault: true}, wantPorts: []int{4000}, wantWeb: []int{4000}},
+		"was closed":              {route: app.RoutedPort{From: 81, To: 3000}},
+		"published, no HTTP":      {route: app.RoutedPort{From: 1883, To: 3000}, wantPorts: []int{3000}},
+		"default route, no HTTP":  {route: app.RoutedPort{From: 1883, To: 3000, IsDefault: true}},
+		"with a check of its own": {route: app.RoutedPort{From: 90, To: 3000, IsDefault: true}, hasOwnCheck: true, wantPorts: []int{3000}},
+	} {
+		a := app.App{Spec: app.Spec{Compose: true}}
+		if tt.hasOwnCheck {
+			a.Readiness = &app.Check{Type: app.CheckCommand}
+		}
+
+		b := app.Baseline{Ports: []int{80, 90, 1883}, HTTP: []int{80}, Routes: []app.RoutedPort{tt.route}}
+		got := Required(b, &a, []app.PortMapping{{Container: 4000}, {Container: 3000}}, nil)
+		if !slices.Equal(got.Ports, tt.wantPorts) || !slices.Equal(got.HTTP, tt.wantWeb) {
+			t.Errorf("%s: got %+v", name, got)
 		}
 	}
 }

@@ -4,7 +4,7 @@ import "lattice/app"
 
 // Baseline returns what the instance must do before it gets requests. The result is zero except in an update.
 func (r *Record) Baseline() app.Baseline {
-	if as := r.Assignment; as.Trial != nil && as.App.HasImpliedChecks() {
+	if as := r.Assignment; as.Trial != nil && !as.App.NoImpliedChecks {
 		return *as.Trial
 	}
 	return app.Baseline{}
