@@ -189,6 +189,9 @@ func (j *AcceptedJob) RestoreRestartPolicies(ctx context.Context) error {
 	return apply.Guard(func() error { return j.c.restoreRestartPolicies(ctx) })
 }
 
+// InfoEvent returns a value of the progress that makes the command print a line.
+func InfoEvent(text string) any { return event{Kind: eventInfo, Text: text} }
+
 // LastEvent returns the value that ends the progress of CarryOut. refusal is why a release hasn't accepted a success, or nil. offset is
 // where the job's own lines end in the output of its release.
 func (j *AcceptedJob) LastEvent(refusal error, offset int64) any {

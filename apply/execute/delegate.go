@@ -96,10 +96,13 @@ func (c *convergence) conclude(ctx context.Context, last sentOutcome) outcome {
 	}
 
 	for _, id := range c.release.ids {
-		switch o.progress {
-		case app.ReportedFailed:
+		switch {
+		case o.progress == app.ReportedFailed && ctx.Err() == nil:
 			c.release.awaitUndo(ctx, id, last.Offset, o.err)
-		case app.ReportedAbandoned:
+		case o.progress == app.ReportedStopped:
+			c.release.showMigrations(ctx, id, last.Offset)
+		case o.progress == app.ReportedFailed, o.progress == app.ReportedAbandoned:
+			c.release.showMigrations(ctx, id, last.Offset)
 			c.Progress.Info("\nChanged apps go back to their former versions: '%s release show %s' follows that.", c.ProgramName(), id)
 		}
 	}
@@ -111,15 +114,12 @@ func (c *convergence) followRelease(ctx context.Context) error {
 	c.Progress.Warn("lost the connection, or the leader has changed; following the release from its beginning")
 
 	for _, id := range c.release.ids {
-		ended, err := c.Brain.FollowRelease(ctx, id, func(text string) { apply.Relay(c.Progress, text) })
+		err := c.release.awaitVerdict(ctx, id)
 		if client.IsInterrupted(ctx) {
 			_ = c.release.report(ctx, id, app.ReleaseReport{Progress: app.ReportedAbandoned}, true) // the caller says how to check
 		}
 		if err != nil {
-			return fmt.Errorf("%w\n'%s release show %s' says how the release has ended, or follows it", err, c.ProgramName(), id)
-		}
-		if ended.State != app.ReleaseSucceeded {
-			return apply.Fail(apply.Failed, fmt.Errorf("release %d of %s hasn't succeeded: %s", ended.Number, ended.Project, ended.Error))
+			return err
 		}
 	}
 

@@ -31,7 +31,6 @@ var ErrRehearsal = errors.New("the rehearsal has failed")
 
 const (
 	rehearsalTimeout = time.Hour        // of each wait of 'compose up', which has no limit otherwise
-	rehearsalSilence = 30 * time.Second // for the first answer of a page
 	removalPatience  = 30 * time.Second // for a fork to give back its memory and quota
 )
 
@@ -274,7 +273,8 @@ func (e *Executor) perform(ctx context.Context, plan rehearsedPlan, r Rehearsal)
 			}
 		}
 	}
-	return e.verifyPages(ctx, slices.DeleteFunc(pages, func(page probe.Page) bool { return slices.Contains(leaving, page.App) }))
+	staying := slices.DeleteFunc(names, func(name string) bool { return slices.Contains(leaving, name) })
+	return e.verifyPages(ctx, e.prober().Successors(ctx, pages, staying))
 }
 
 func (e *Executor) prober() probe.Prober {
@@ -290,12 +290,9 @@ func (e *Executor) verifyPages(ctx context.Context, pages []probe.Page) (failure
 		e.Progress.Info("Not checked: any page, because the current version has none that works in the fork.")
 	}
 
-	for _, result := range e.prober().Verify(ctx, pages, probe.Rules{Silence: rehearsalSilence}) {
-		switch result.Verdict {
-		case probe.Works:
+	for _, result := range e.prober().Verify(ctx, pages, probe.Rules{}) {
+		if result.Verdict == probe.Works {
 			e.Progress.Info("Checked: %s.", result.Answer(result.Code))
-		case probe.Unknown:
-			e.Progress.Warn("%s wasn't checked, because it gives no answer", result.Page)
 		}
 		failure = errors.Join(failure, result.Err())
 	}

@@ -34,6 +34,9 @@ type release struct {
 // leaveTimeout is how long a client that was interrupted tries to tell the brain.
 const leaveTimeout = 2 * time.Second
 
+// undoGlanceTime is how long it stays to hear about migrations. The brain names them as soon as it begins to undo the release.
+const undoGlanceTime = 5 * time.Second
+
 // releaseRequests describes d for each project that it concerns.
 func releaseRequests(d *plan.Deployment, trigger app.ReleaseTrigger) map[string]*app.ReleaseRequest {
 	all := map[string]*app.ReleaseRequest{}
@@ -176,11 +179,14 @@ func (r *release) end(ctx context.Context, progress app.ReleaseProgress, err err
 		switch refusal := r.report(ctx, id, report, err != nil); {
 		case errors.Is(refusal, app.ErrConflict) && err == nil:
 			err = apply.Fail(apply.Failed, refusal)
+		case refusal != nil && err == nil && progress == app.ReportedSucceeded:
+			err = r.awaitVerdict(ctx, id)
 		case refusal != nil && err == nil:
 			r.Progress.Warn("the brain doesn't know yet that the release is complete: %v", refusal)
 		case refusal == nil && progress == app.ReportedFailed:
 			r.awaitUndo(ctx, id, 0, err)
 		case refusal == nil && progress == app.ReportedAbandoned:
+			r.showMigrations(ctx, id, 0)
 			r.Progress.Info("\nThe brain finishes or undoes the release: '%s release show %s' says which.", r.ProgramName(), id)
 		}
 	}
@@ -225,6 +231,31 @@ func (r *release) report(ctx context.Context, id string, report app.ReleaseRepor
 			return err
 		}
 	}
+}
+
+// awaitVerdict returns an error unless a release succeeds that hasn't answered its last report, as while it checks a slow page.
+func (r *release) awaitVerdict(ctx context.Context, id string) error {
+	ended, err := r.Brain.FollowRelease(ctx, id, func(text string) { apply.Relay(r.Progress, text) })
+	if err != nil {
+		return fmt.Errorf("%w\n'%s release show %s' says how the release has ended, or follows it", err, r.ProgramName(), id)
+	}
+	if ended.State != app.ReleaseSucceeded {
+		return apply.Fail(apply.Failed, fmt.Errorf("release %d of %s hasn't succeeded: %s", ended.Number, ended.Project, ended.Error))
+	}
+	return nil
+}
+
+// showMigrations shows the beginning of the undo after Ctrl-C, if the release may have migrated data. The output before offset was shown
+// already.
+func (r *release) showMigrations(ctx context.Context, id string, offset int64) {
+	mayMigrate := func(s plan.Step) bool { return s.OneShot || len(s.Want.PreStart) > 0 }
+	if !slices.ContainsFunc(r.steps, mayMigrate) {
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoGlanceTime)
+	defer cancel()
+	r.awaitUndo(ctx, id, offset, nil)
 }
 
 // awaitUndo shows how the brain undoes a release that has failed with err. The output before offset was shown already.

@@ -210,14 +210,19 @@ func cancelIfInterrupted(ctx context.Context, st *cmdutil.Streams, c *client.Cli
 	defer stop()
 
 	st.Info("\nCancelling…")
+	offsets := map[string]int64{}
 	for _, d := range slices.Backward(releases) { // or the later ones would begin meanwhile
+		// Without an offset, the output is only shown a second time.
+		offsets[d.ID], _ = c.ReleaseOutputEnd(ctx, d.ID)
 		if err := c.CancelRelease(ctx, d.ID); err != nil && !errors.Is(err, app.ErrConflict) {
 			st.Warn("can't cancel release %d: %v", d.Number, err)
 		}
 	}
 
 	for _, d := range releases {
-		o, err := c.FollowOperation(ctx, d.ID, func(app.Operation) {})
+		// The rest of the output says what is undone, and what a migration has left.
+		ended, err := c.FollowReleaseFrom(ctx, d.ID, offsets[d.ID], func(text string) { apply.Relay(cmdutil.Progress{Streams: st}, text) })
+		o := ended.Operation()
 		if err != nil {
 			st.Info("Release %d may still be running: '%s operation show %s' follows it.", d.Number, st.Program, d.ID)
 			continue
@@ -227,7 +232,7 @@ func cancelIfInterrupted(ctx context.Context, st *cmdutil.Streams, c *client.Cli
 				o.Kind, o.Target(), st.Program, d.ID)
 			continue
 		}
-		st.Info("The %s of %s has ended as %s. '%s release show %s' says what it has undone.", o.Kind, o.Target(), o.State, st.Program, d.ID)
+		st.Info("The %s of %s has ended as %s.", o.Kind, o.Target(), o.State)
 	}
 }
 

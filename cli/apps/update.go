@@ -338,6 +338,13 @@ func (u *updateCmd) awaitReady(ctx context.Context, a app.App) error {
 	if err != nil {
 		return err
 	}
+
+	// A route may have moved. During a canary, the open release is that of the canary, which waits for the user.
+	if a.Rollout == nil || a.Rollout.Ended() {
+		if err := awaitEdit(ctx, u.st, u.brain, a.Name); err != nil {
+			return err
+		}
+	}
 	return resultPrinter(u.st, *u.out)(s, fmt.Sprintf("%s updated. No new containers were needed.", a.Name))
 }
 
@@ -403,12 +410,15 @@ func awaitEdit(ctx context.Context, st *cmdutil.Streams, b *client.Client, name 
 		return nil
 	}
 
-	var output strings.Builder
-	d, err := b.FollowRelease(ctx, all[i].ID, func(text string) { output.WriteString(text) })
-	if err == nil {
-		_, checks, _ := strings.Cut(output.String(), "\n") // the first line only names the revision
-		apply.Relay(cmdutil.Progress{Streams: st}, checks)
-	}
+	// The first line only names the revision.
+	isFirst := true
+	d, err := b.FollowRelease(ctx, all[i].ID, func(text string) {
+		if isFirst {
+			_, text, _ = strings.Cut(text, "\n")
+			isFirst = false
+		}
+		apply.Relay(cmdutil.Progress{Streams: st}, text)
+	})
 
 	switch {
 	case err != nil:
@@ -416,6 +426,9 @@ func awaitEdit(ctx context.Context, st *cmdutil.Streams, b *client.Client, name 
 			name, err, st.Program, all[i].ID)
 	case d.State == app.ReleaseFailed, d.State == app.ReleaseCancelled:
 		return cmdutil.Fail(cmdutil.ExitFailed, fmt.Errorf("%s is back at its former version: %s", name, d.Error))
+	case d.State != app.ReleaseSucceeded:
+		return cmdutil.Fail(cmdutil.ExitFailed, fmt.Errorf("the check of %s was interrupted: %s\n'%s release show %s' says whether it stays",
+			name, d.Error, st.Program, d.ID))
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package deploys
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -24,7 +25,13 @@ type appEdit struct {
 	change func() (app.App, error)
 
 	neverWaits bool // it is urgent, or changes nothing
-	isVerified bool // it makes a new version, which must not break a page
+	isVerified bool // it makes a new version or moves a route, which must not break a page
+}
+
+// movesRoute reports whether a change gives a route or a published port of an app another container port.
+func movesRoute(before, after app.App) bool {
+	after.AppStatus = before.AppStatus
+	return slices.ContainsFunc(app.RoutedPorts(before, after, cmp.Or(before.Ports...)), func(p app.RoutedPort) bool { return p.From != p.To })
 }
 
 // isByHand reports whether a request is a user's own, rather than a part of a deploy or of other work.
@@ -86,8 +93,8 @@ func (r *Runner) claimEdit(ctx context.Context, e appEdit) (*runningRelease, err
 	return r.newClaimed(ctx, rec)
 }
 
-// recordEdit stores the release l with its only change, unless that makes no difference. If the change has begun a rollout, the release
-// ends with that, in the background.
+// recordEdit stores the release l with its only change, unless that makes no difference. If the change has begun a rollout, or has
+// pages to check, the release ends in the background.
 func (r *Runner) recordEdit(l *runningRelease, e entry) error {
 	before := e.Before.App
 	after := e.After.App
@@ -99,7 +106,8 @@ func (r *Runner) recordEdit(l *runningRelease, e entry) error {
 	l.printf("%s is at revision %d: 'ltc app revisions %[1]s' shows what has changed.", e.Name, after.Revision)
 	rows := table.Batch{contentKind + l.rec.ID + "/" + entryRow + "0": encode(e)}
 
-	if after.Rollout != nil && !after.Rollout.Ended() && before != nil && before.Revision != after.Revision {
+	hasRollout := after.Rollout != nil && !after.Rollout.Ended() && before != nil && before.Revision != after.Revision
+	if hasRollout || len(l.rec.Pages) > 0 {
 		return r.goLive(l, func(l *runningRelease) error {
 			l.recordMu.Lock()
 			defer l.recordMu.Unlock()
@@ -115,13 +123,16 @@ func (r *Runner) recordEdit(l *runningRelease, e entry) error {
 	return l.op.End(r.save(&rec, &l.output, rows))
 }
 
-// watchEdit ends the release of an edit with its rollout. Only a cancellation or a broken page undoes it, since a rollout that
-// fails goes back by itself.
+// watchEdit ends the release of an edit with its rollout. A rollout that fails goes back by itself, so only a cancellation, a
+// broken page or a moved route needs an undo.
 func (r *Runner) watchEdit(ctx context.Context, l *runningRelease) {
 	l.endTurn() // a canary may wait for days
 
 	err := r.awaitVerdict(ctx, l.seal())
-	if err != nil && ctx.Err() != nil {
+	hasMovedRoute := slices.ContainsFunc(l.seal().apps(), func(e entry) bool {
+		return e.Before.App != nil && e.After != nil && movesRoute(*e.Before.App, *e.After.App)
+	})
+	if err != nil && (ctx.Err() != nil || hasMovedRoute) {
 		r.fail(l, err)
 		return
 	}

@@ -128,20 +128,6 @@ func (r *Runner) withdrawFiles(l *runningRelease, name string) {
 	}
 }
 
-// adviseOnData tells the user of a failed release about the data that is only restored on request.
-func (r *Runner) adviseOnData(l *runningRelease) {
-	rec := l.record()
-	if rec.RestoredData {
-		l.printf("warning: the data stays rolled back: 'ltc volume kept --project %s' lists what was replaced", rec.Project)
-	}
-
-	needsRestore := slices.ContainsFunc(rec.Apps, func(name string) bool { return mayHaveMigrated(r.appNow(name), rec) })
-	if rec.Snapshot.Name != "" && needsRestore {
-		l.printf("A migration isn't undone. 'ltc rollback --project %s --restore-data' restores the data from before release %d, "+
-			"and sets aside what was written since.", rec.Project, undoneWith(rec, r.recordsOf(rec.Project))[0].Number)
-	}
-}
-
 // undoneWith returns the releases whose changes to the data a restore undoes if last is the newest, oldest first. These are last,
 // and the failures before it that chooseSnapshots counts as attempts at the same change.
 func undoneWith(last record, newestFirst []record) []record {

@@ -31,6 +31,12 @@ type execution struct {
 	interrupt   context.CancelFunc
 
 	isSeen bool // the command was there for the result; only for Run
+
+	// watched ends when the command leaves. It is set before isSeen.
+	watched context.Context
+
+	// hasLeftChecks means that the command has left while the releases were checking their pages.
+	hasLeftChecks bool
 }
 
 // AcceptPlan implements server.Deploys.
@@ -138,7 +144,7 @@ func (x *execution) Run(permitted, watched context.Context, send func(any)) erro
 		}
 
 		x.conclude(result, watched, send)
-		if x.isSeen {
+		if x.isSeen && !x.hasLeftChecks {
 			return nil
 		}
 		if err := x.job.RestoreRestartPolicies(serving); err != nil {
@@ -200,7 +206,13 @@ func (x *execution) conclude(result app.ReleaseProgress, watched context.Context
 		offset = x.releases[0].length()
 	}
 
+	x.watched = watched
 	x.isSeen = watched.Err() == nil
+	if result == app.ReportedSucceeded {
+		refusal := x.awaitChecks(send)
+		send(x.job.LastEvent(refusal, offset))
+		return
+	}
 	if result != app.ReportedFailed {
 		refusal := x.report(x.job.Report)
 		send(x.job.LastEvent(refusal, offset))
@@ -212,6 +224,32 @@ func (x *execution) conclude(result app.ReleaseProgress, watched context.Context
 	x.isSeen = x.isSeen && !backoff.Sleep(x.interrupted, answerTimeout)
 	_ = x.report(x.job.Report) // a release can only refuse a success
 }
+
+// awaitChecks reports a success, and returns why the releases have refused it. They first check their pages, which can take minutes, so
+// the command hears of that, and can still cancel them.
+func (x *execution) awaitChecks(send func(any)) error {
+	refusal := make(chan error, 1)
+	go func() { refusal <- x.report(x.job.Report) }()
+
+	select {
+	case err := <-refusal:
+		return err
+	case <-time.After(quietCheckTime):
+		send(execute.InfoEvent(waitingForRoutes))
+	}
+
+	defer context.AfterFunc(x.interrupted, func() {
+		for _, l := range x.releases {
+			l.cancel(errCancelled)
+		}
+	})()
+	err := <-refusal
+	x.hasLeftChecks = x.watched.Err() != nil
+	return err
+}
+
+// isWatched reports whether the command has stayed since its job came to a result.
+func (x *execution) isWatched() bool { return x.isSeen && x.watched.Err() == nil }
 
 // abandon has the releases undone, because the job can't go on.
 func (x *execution) abandon(why error) {

@@ -285,7 +285,11 @@ type trackedApps struct {
 
 func (t trackedApps) Create(ctx context.Context, a app.App) (app.App, error) {
 	if a.Origin.OneOff {
-		return t.Apps.Create(ctx, a)
+		created, err := t.Apps.Create(ctx, a)
+		if err == nil {
+			t.r.noteHook(ctx, created)
+		}
+		return created, err
 	}
 	if isByHand(ctx) {
 		return t.r.editApp(ctx, appEdit{name: a.Name, verb: "create", change: func() (app.App, error) { return t.Apps.Create(ctx, a) }})
@@ -305,7 +309,8 @@ func (t trackedApps) Update(ctx context.Context, a app.App, o app.RolloutOptions
 		}
 		isSame := !pull && len(appdiff.Diff(now.WithDefaults(), a.Inherit(*now))) == 0
 		isNewVersion := pull || !now.WithDefaults().Spec.Equal(a.Inherit(*now).Spec)
-		return t.r.editApp(ctx, appEdit{name: a.Name, verb: "update", change: update, neverWaits: isSame, isVerified: isNewVersion})
+		isVerified := isNewVersion || movesRoute(*now, a)
+		return t.r.editApp(ctx, appEdit{name: a.Name, verb: "update", change: update, neverWaits: isSame, isVerified: isVerified})
 	}
 
 	if err := t.r.trackBuiltImage(ctx, app.ProjectOf(a.Name), a.Image); err != nil {

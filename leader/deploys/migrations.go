@@ -97,23 +97,18 @@ func (r *Runner) jobsOf(rec record, j journal) map[string]bool {
 
 	jobs := map[string]bool{}
 	for _, e := range j.apps() {
-		now := r.read("", e.subject)
-		isJob := e.Before.Finished || slices.Contains(rec.Migrations, e.Name) || r.isMigration(e.Name)
-		if a := cmp.Or(now.App, e.Before.App); a != nil && a.Compose && isJob {
-			jobs[e.Name] = now.Running
+		if r.isJob(rec, e) {
+			jobs[e.Name] = r.read("", e.subject).Running
 		}
 	}
 	return jobs
 }
 
-// reportMigrations names the jobs of a failed release that have completed. It must be called before they go back.
-func (r *Runner) reportMigrations(l *runningRelease, j journal, jobs map[string]bool) {
-	for _, e := range j.apps() {
-		now := r.read("", e.subject)
-		if _, isJob := jobs[e.Name]; isJob && now.Finished && (e.Before.App == nil || e.Before.App.Revision != now.App.Revision) {
-			l.printf("warning: %s had completed, and what it has done to the data stays", e.Name)
-		}
-	}
+// isJob reports whether the app of an entry of a release is a job.
+func (r *Runner) isJob(rec record, e entry) bool {
+	a := cmp.Or(r.appNow(e.Name), e.Before.App)
+	runsToItsEnd := e.Before.Finished || slices.Contains(rec.Migrations, e.Name) || r.isMigration(e.Name)
+	return a != nil && a.Compose && runsToItsEnd
 }
 
 // stopJob keeps a job from running when it gets another version.

@@ -6,14 +6,21 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"time"
 
 	"lattice/app"
 	"lattice/app/sessions"
 	"lattice/apply/probe"
 )
 
-// Before its first change, a release notes which pages of its apps work. It only succeeds if none of them is broken afterwards. Pages
-// that don't answer by then are left to the watch.
+// Before its first change, a release notes which pages of its apps work. It doesn't end until each of them works again, or has
+// turned out to be broken.
+
+// A check that takes longer than quietCheckTime says what it's waiting for.
+const (
+	quietCheckTime   = 3 * time.Second
+	waitingForRoutes = "Waiting until all routes that answered before answer again…"
+)
 
 func (r *Runner) prober() probe.Prober {
 	return probe.Prober{
@@ -21,6 +28,7 @@ func (r *Runner) prober() probe.Prober {
 		Open: func(ctx context.Context, in app.Instance, request sessions.Request) (sessions.Conn, error) {
 			return r.cfg.OpenSession(ctx, sessions.Spec{Target: in, Request: request, NoEvents: true})
 		},
+		OpenRequests: r.cfg.OpenRequests,
 	}
 }
 
@@ -30,12 +38,21 @@ func (r *Runner) notePages(ctx context.Context, l *runningRelease) {
 		return
 	}
 
-	members := l.record().Members
-	pages := r.prober().Working(ctx, members)
-	skipped := slices.DeleteFunc(r.prober().Pages(ctx, members), func(p probe.Page) bool { return slices.Contains(pages, p) })
+	// An app that is removed may leave its routes to another one.
+	rec := l.record()
+	removed := slices.DeleteFunc(slices.Clone(rec.Apps), func(name string) bool { return slices.Contains(rec.Planned, name) })
+	pages := r.prober().Working(ctx, slices.Concat(rec.Members, removed))
+	skipped := withoutRequested(r.prober().Pages(ctx, rec.Members), pages)
 	l.edit(func(rec *record) {
 		rec.Pages = pages
 		l.skippedPages = skipped
+	})
+}
+
+// withoutRequested returns the HTTP routes among all for which checked has no request.
+func withoutRequested(all, checked []probe.Page) []probe.Page {
+	return slices.DeleteFunc(all, func(p probe.Page) bool {
+		return p.OnlyPort || slices.ContainsFunc(checked, func(other probe.Page) bool { return other.Is(p) && !other.OnlyPort })
 	})
 }
 
@@ -50,10 +67,7 @@ func (r *Runner) rulesFor(rec record) probe.Rules {
 
 	outages := outageWatch{release: rec, status: r.cfg.Apps.Status}
 	isDown := func(name string) bool { return outages.isDown(name) && !r.isMigration(name) }
-	return probe.Rules{
-		OpenRequests: r.cfg.OpenRequests,
-		IsExcused:    func(name string) bool { return slices.ContainsFunc(outages.dependencies(name), isDown) },
-	}
+	return probe.Rules{IsExcused: func(name string) bool { return slices.ContainsFunc(outages.dependencies(name), isDown) }}
 }
 
 // isMigration reports whether another app waits until the one with this name has completed.
@@ -68,19 +82,25 @@ func (r *Runner) isMigration(name string) bool {
 	return a != nil && a.IsOneShot(all)
 }
 
-// verify returns an error if a release that has made its changes has broken a page.
+// verify waits until the pages of a release that has made its changes work again, and returns an error if one doesn't.
 func (r *Runner) verify(l *runningRelease) (failure error) {
 	rec := l.record()
-	pages := slices.DeleteFunc(slices.Clone(rec.Pages), func(p probe.Page) bool {
-		a := r.appNow(p.App)
-		return a == nil || a.DesiredInstances() == 0
-	})
-
-	r.reportOtherPages(l, rec)
+	pages := r.prober().Successors(l.ctx, rec.Pages, rec.Members)
+	r.reportOtherPages(l, rec, pages)
 	r.reportCrashes(l, rec)
 
-	for _, result := range r.prober().Verify(l.ctx, pages, r.rulesFor(rec)) {
-		if isCancelled := l.ctx.Err() != nil && r.term.Err() == nil; isCancelled && result.Verdict == probe.Unknown {
+	// An execution tells its command by itself.
+	x := l.executing()
+	notice := time.AfterFunc(quietCheckTime, func() {
+		if x == nil {
+			l.printf(waitingForRoutes)
+		}
+	})
+	results := r.prober().Verify(l.ctx, pages, r.rulesFor(rec))
+	notice.Stop()
+
+	for _, result := range results {
+		if result.Verdict == probe.Unknown {
 			failure = context.Cause(l.ctx)
 			break
 		}
@@ -88,23 +108,19 @@ func (r *Runner) verify(l *runningRelease) (failure error) {
 		switch result.Verdict {
 		case probe.Works:
 			l.printf("Checked: %s.", result.Answer(result.Code))
-		case probe.Overloaded:
-			l.printf("warning: %s. That can be due to its visitors, so it isn't rolled back", result.Answer(result.Code))
 		case probe.Broken:
 			failure = errors.Join(failure, brokenError(result))
-		case probe.Unknown:
-			l.printf("Not checked yet: %s. The release is rolled back if that turns out to be broken in the next minute.", result.Page)
-			l.edit(func(rec *record) { rec.HasUncheckedPages = true })
 		}
 	}
-	if failure == nil {
-		return nil
+
+	// The next leader checks again.
+	if failure == nil || r.term.Err() != nil {
+		return failure
 	}
 
-	x := l.executing()
 	l.edit(func(rec *record) {
 		rec.IsFinal = false
-		rec.Unattended = rec.Unattended || (x != nil && !x.isSeen)
+		rec.Unattended = rec.Unattended || (x != nil && !x.isWatched())
 	})
 	return failure
 }
@@ -114,13 +130,13 @@ func isDeployOnBrain(rec record) bool { return rec.Trigger.BringsSource() && !re
 
 // reportOtherPages warns of errors in the pages that are new, or didn't work before a release. They don't fail it, because there is no
 // better version to go back to, and the app may need to run before it can be set up.
-func (r *Runner) reportOtherPages(l *runningRelease, rec record) {
+func (r *Runner) reportOtherPages(l *runningRelease, rec record, checked []probe.Page) {
 	var skipped []probe.Page
 	l.edit(func(*record) { skipped = l.skippedPages })
 
 	others := slices.Clone(skipped)
 	if isDeployOnBrain(rec) { // like Docker's, 'compose up' doesn't wait for new apps to listen
-		others = slices.DeleteFunc(r.prober().Pages(l.ctx, rec.Members), func(p probe.Page) bool { return slices.Contains(rec.Pages, p) })
+		others = withoutRequested(r.prober().Pages(l.ctx, rec.Members), checked)
 	}
 
 	for _, result := range r.prober().Glance(l.ctx, others) {
@@ -128,10 +144,10 @@ func (r *Runner) reportOtherPages(l *runningRelease, rec record) {
 		case result.Code >= http.StatusInternalServerError:
 			l.printf("warning: %s. It may lack a variable, a database or a migration: 'ltc logs %s' shows its output",
 				result.Answer(result.Code), result.App)
-		case result.Verdict == probe.Works && slices.Contains(skipped, result.Page):
+		case result.Verdict == probe.Works && slices.ContainsFunc(skipped, result.Is):
 			l.printf("Checked: %s.", result.Answer(result.Code))
-		case slices.Contains(skipped, result.Page):
-			l.printf("Not checked: %s, because it was asleep or didn't work before the release.", result.Page)
+		case slices.ContainsFunc(skipped, result.Is):
+			l.printf("Not checked: %s, because it didn't work before the release.", result.Page)
 		}
 	}
 }
@@ -152,40 +168,25 @@ func (r *Runner) reportCrashes(l *runningRelease, rec record) {
 }
 
 func brokenError(result probe.Result) error {
-	return fmt.Errorf("%w; 'ltc logs %s' shows its output", result.Err(), result.App)
-}
-
-// watchPages revokes a release that has succeeded if one of its pages turns out to be broken.
-func (r *Runner) watchPages(rec record) {
-	rules := r.rulesFor(rec)
-	rules.Silence = watchTime
-	for _, result := range r.prober().Verify(r.term, rec.Pages, rules) {
-		a := r.appNow(result.App)
-		revision, wasChanged := rec.Revisions[result.App]
-		isReplaced := a == nil || (wasChanged && a.Revision != revision)
-		if result.Verdict != probe.Broken || isReplaced {
-			continue
-		}
-
-		err := r.revoke(rec.ID, "", brokenError(result))
-		if err != nil && !errors.Is(err, app.ErrConflict) && r.term.Err() == nil {
-			r.cfg.Log.Warn("can't roll back a release that has broken a page", "release", rec.ID, "err", err)
-		}
-		return
+	// A maintenance page is as unavailable as an app that is overloaded.
+	if result.Code == 0 || result.Code == http.StatusServiceUnavailable {
+		return fmt.Errorf("%w; 'ltc logs %s' shows its output, and if that's intended, set no_implied_checks (see docs/guides/checks.md)",
+			result.Err(), result.App)
 	}
+	return fmt.Errorf("%w; 'ltc logs %s' shows its output", result.Err(), result.App)
 }
 
 // withBrokenPages checks the pages of a release that was undone, and adds those that are still broken to its error.
 func (r *Runner) withBrokenPages(l *runningRelease, failure error) error {
-	for _, page := range l.record().Pages {
-		switch code := r.prober().RequestPage(r.term, page); {
-		case code == 0:
-			l.printf("Not checked: %s, because it gives no answer yet.", page)
-		case code < http.StatusInternalServerError:
-			l.printf("Checked: the former version of %s.", page.Answer(code))
+	for _, result := range r.prober().Ask(r.term, l.record().Pages) {
+		switch {
+		case result.Verdict == probe.Works:
+			l.printf("Checked: the former version of %s.", result.Answer(result.Code))
+		case result.Code == 0:
+			l.printf("Not checked: %s, because it gives no answer yet.", result.Page)
 		default:
 			failure = fmt.Errorf("%w\nThe former version of %s, too. Its data may have changed, or something that it needs",
-				failure, page.Answer(code))
+				failure, result.Answer(result.Code))
 		}
 	}
 	return failure
@@ -194,7 +195,9 @@ func (r *Runner) withBrokenPages(l *runningRelease, failure error) error {
 // reportPages says how the pages of a rollback answer. An error doesn't undo it, because the user has asked for that version.
 func (r *Runner) reportPages(ctx context.Context, l *runningRelease) {
 	rec := l.record()
-	for _, result := range r.prober().Verify(ctx, r.prober().Pages(ctx, rec.Members), r.rulesFor(rec)) {
+	rules := r.rulesFor(rec)
+	rules.OnlyReports = true
+	for _, result := range r.prober().Verify(ctx, r.prober().Pages(ctx, rec.Members), rules) {
 		switch {
 		case result.Verdict == probe.Works:
 			l.printf("Checked: %s.", result.Answer(result.Code))

@@ -51,8 +51,10 @@ type record struct {
 	Built []string `json:"built,omitempty"` // the digests of images that it has built
 
 	// Until its watch is over:
-	Pages             []probe.Page `json:"pages,omitempty"`               // that worked before it
-	HasUncheckedPages bool         `json:"has_unchecked_pages,omitempty"` // one of them gave no answer at its end
+	Pages []probe.Page `json:"pages,omitempty"` // that worked before it
+
+	// Hooks are the services whose pre_start hooks it has run.
+	Hooks []string `json:"hooks,omitempty"`
 
 	// Until the release has ended:
 	Planned []string      `json:"planned,omitempty"` // the apps to create or update

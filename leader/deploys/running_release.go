@@ -286,7 +286,7 @@ func (r *Runner) conclude(l *runningRelease, err error) {
 
 // fail undoes a release, and ends it with err.
 func (r *Runner) fail(l *runningRelease, err error) {
-	if r.term.Err() == nil && len(l.seal())+len(l.record().Converting) > 0 {
+	if r.term.Err() == nil && len(l.seal())+len(l.record().Converting)+len(l.record().Hooks) > 0 {
 		l.edit(func(rec *record) {
 			rec.Failure = excerpt(err.Error(), maxErrorBytes)
 			rec.WasInterrupted = errors.Is(err, errClientLeft)
@@ -295,7 +295,6 @@ func (r *Runner) fail(l *runningRelease, err error) {
 			r.cfg.Log.Warn("can't record the failure of a release", "release", l.record().ID, "err", err)
 		}
 		r.awaitRollouts(r.undo(l))
-		r.adviseOnData(l)
 		r.awaitMigrations(l, errors.Is(err, errClientLeft))
 		err = r.withBrokenPages(l, r.withStrandedApps(l, err))
 	}

@@ -221,6 +221,7 @@ func (r *Runner) supervise(ctx context.Context, l *runningRelease) {
 		err = r.awaitVerdict(ctx, j)
 		l.edit(func(rec *record) { rec.Unattended = err != nil })
 	case report.Progress == app.ReportedStopped:
+		r.adviseOnData(l, r.reportMigrations(l, j))
 		r.finish(l, errClientLeft)
 		return
 	default:

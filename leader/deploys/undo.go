@@ -27,7 +27,7 @@ func (r *Runner) undo(l *runningRelease) (rolling []string) {
 	allows := func(now, earlier app.App) bool { return r.mayUndo(l, now, earlier) }
 	r.failCrashedApp(ctx, l)
 	jobs := r.jobsOf(rec, j)
-	r.reportMigrations(l, j, jobs)
+	hasMigrated := r.reportMigrations(l, j)
 	plans := planUndo(j, r.appNow, jobs, rec.Trigger.IsLocal(), allows)
 
 	var staying []reversal    // with what the release has given them
@@ -69,6 +69,7 @@ func (r *Runner) undo(l *runningRelease) (rolling []string) {
 	}
 
 	r.abandonConversions(ctx, l)
+	r.adviseOnData(l, hasMigrated)
 	return rolling
 }
 

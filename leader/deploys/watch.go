@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"lattice/app"
@@ -94,18 +93,12 @@ func (w *crashWatch) isOver(now time.Time) bool {
 // startWatch watches a release in the background, if it has anything to watch. The caller must be Serve, or count in r.wg.
 func (r *Runner) startWatch(rec record) {
 	r.startRetiring(rec)
-	hasWork := len(rec.Watched) > 0 || rec.HasUncheckedPages
-	if rec.State != app.ReleaseSucceeded || !hasWork || time.Since(rec.EndedAt) > maxWatchGap {
+	if rec.State != app.ReleaseSucceeded || len(rec.Watched) == 0 || time.Since(rec.EndedAt) > maxWatchGap {
 		return
 	}
 
 	r.wg.Go(func() {
-		var watches sync.WaitGroup
-		if rec.HasUncheckedPages {
-			watches.Go(func() { r.watchPages(rec) })
-		}
 		r.watch(rec)
-		watches.Wait()
 		if r.term.Err() == nil {
 			r.endWatch(rec.ID)
 		}
@@ -146,10 +139,9 @@ func (r *Runner) watch(rec record) {
 // endWatch records that the next leader has nothing to watch.
 func (r *Runner) endWatch(id string) {
 	err := r.records.Change(func(changes map[string]*record) error {
-		if rec, ok := r.records.Get(id); ok && (len(rec.Watched) > 0 || rec.HasUncheckedPages) {
+		if rec, ok := r.records.Get(id); ok && len(rec.Watched) > 0 {
 			rec.Watched = nil
 			rec.Pages = nil
-			rec.HasUncheckedPages = false
 			changes[id] = &rec
 		}
 		return nil

@@ -230,8 +230,9 @@ func (c *checkedShop) testVisitorsForceNoRollback() {
 	}
 	c.expect(201, "200 201")
 
-	check(c.t, c.up("503")) // overload looks the same
-	c.expectOutput("isn't rolled back")
+	if err := c.up("503"); !strings.Contains(fmt.Sprint(err), "with the status 503") {
+		c.t.Errorf("a version that is never available has ended with %v", err)
+	}
 }
 
 func (c *checkedShop) testLoadForcesNoRollback() {

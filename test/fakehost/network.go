@@ -118,13 +118,13 @@ func (h *Host) Listen(_ context.Context, _ cells.NetNS, _ string, port int) (net
 
 // Dial connects to a port of the container.
 func (h *Host) Dial(ctx context.Context, in cells.NetNS, host string, port int) (net.Conn, error) {
-	if port == app.BuildPort {
-		port = h.buildPort
-	} else if host != "localhost" {
-		return nil, errors.New("a container reaches only itself")
-	}
 	var ip [4]byte
 	binary.BigEndian.PutUint32(ip[:], uint32(in.PID))
+	if port == app.BuildPort {
+		port = h.buildPort
+	} else if host != "localhost" && host != netip.AddrFrom4(ip).String() {
+		return nil, errors.New("a container reaches only itself")
+	}
 	return h.Config.Dial(ctx, "tcp", netip.AddrPortFrom(netip.AddrFrom4(ip), uint16(port)).String())
 }
 
