@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -115,7 +114,7 @@ func (t *trialTarget) Probe(ctx context.Context, _ app.Check) error {
 		isUnlisted := len(listeners) >= app.MaxListeners && prober.ProbeTCP(ctx, t.s.Attachment.IP, closed.Port) == nil
 		if !isUnlisted {
 			t.scanSometimes(ctx)
-			return errors.New(closed.String())
+			return health.ClosedPortError(closed, now.Baseline(), t.s.Attachment.Ports[0].Container, listeners)
 		}
 	}
 

@@ -113,10 +113,16 @@ func (t *target) Explain(ctx context.Context, c app.Check, err error) error {
 		t.scannedAt = time.Now()
 	}
 
-	if i := slices.IndexFunc(t.closed, func(p app.ClosedPort) bool { return p.Port == port }); i >= 0 {
-		return errors.New(t.closed[i].String())
+	i := slices.IndexFunc(t.closed, func(p app.ClosedPort) bool { return p.Port == port })
+	if i < 0 {
+		return err
 	}
-	return err
+
+	closed := t.closed[i]
+	if !closed.IsMisplaced() {
+		return errors.New(closed.String())
+	}
+	return health.ClosedPortError(closed, t.in.state().Baseline(), t.s.Attachment.Ports[0].Container, t.listeners(ctx))
 }
 
 // Listens looks for a listener on one of the app's ports, or on any port if the app names no ports.

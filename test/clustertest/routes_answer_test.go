@@ -22,7 +22,8 @@ import (
 	"lattice/test/tier"
 )
 
-// listenAt serves on the port in its first argument, after the time in its second, and answers with the status in its third.
+// listenAt serves on the port in its first argument, after the time in its second, and answers with the status in its third. It keeps
+// printing lines, so it always seems to be at work.
 func listenAt(p *clustertest.Process) int {
 	port, _ := strconv.Atoi(p.Args[1])
 	delay, _ := time.ParseDuration(p.Args[2])
@@ -44,7 +45,9 @@ func listenAt(p *clustertest.Process) int {
 	} else if p.Serve(srv, port) != nil {
 		return 1
 	}
-	<-p.Stopped
+	for p.Sleep(time.Second) {
+		p.Println("still here")
+	}
 	return 0
 }
 
@@ -143,7 +146,11 @@ func TestReleaseWaitsForItsRoutes(t *testing.T) {
 				defer c.visit()()
 			}
 
+			began := time.Now()
 			c.expectFailure(c.up(t.Context(), webAt(3000, tt.command, tt.more)), tt.failure)
+			if took := time.Since(began); took > 2*app.DefaultStartTimeout {
+				t.Errorf("the release has taken %v", took)
+			}
 			if tt.failure != "" {
 				c.Wait("the old version answers", c.answers)
 			} else if !c.answers() {
@@ -151,6 +158,24 @@ func TestReleaseWaitsForItsRoutes(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestWrongPortOfAnAppWithDataGetsNoMoreTime(t *testing.T) {
+	clustertest.Virtual(t, func(t *testing.T) {
+		c := clustertest.NewWithCell(t)
+		c.Program("listen", listenAt)
+		spec := app.Spec{Image: clustertest.Image, Command: strings.Fields("listen 8080 0s 200"), Ports: []int{8080}}
+		spec.Volumes = []app.Volume{{Source: "data", Path: "/data"}}
+		c.Create("web", 1, spec)
+		time.Sleep(10 * time.Second)
+
+		spec = c.Status("web").App.Spec
+		spec.Ports = []int{3000}
+		setSpec(t, c, "web", spec)
+		if r := awaitRolloutEnd(t, c, func() {}); r.State != app.RolloutFailed {
+			t.Errorf("the rollout is %s", r.State)
+		}
+	})
 }
 
 func TestRouteAloneCannotBreakASite(t *testing.T) {

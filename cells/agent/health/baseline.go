@@ -3,6 +3,7 @@ package health
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/netip"
@@ -83,6 +84,23 @@ func Required(b app.Baseline, a *app.App, declared []app.PortMapping, listeners 
 	return required
 }
 
+// errWrongPort marks the failure of a server that is up, but not where its route now leads. Whatever that prints or computes is no longer
+// its start, so it gets no more time.
+var errWrongPort = errors.New("the route has moved, but the server hasn't")
+
+// ClosedPortError returns the error for a port that a new version with this primary port and these listeners has yet to open.
+func ClosedPortError(closed app.ClosedPort, b app.Baseline, primary int, listeners []app.Listener) error {
+	isLeftBehind := func(r app.RoutedPort) bool {
+		return cmp.Or(r.To, primary) == closed.Port && len(app.FindClosedPorts([]int{r.From}, listeners)) == 0
+	}
+
+	// A port that the old version has opened too may just come later.
+	if slices.ContainsFunc(b.Routes, isLeftBehind) && !slices.Contains(b.Ports, closed.Port) {
+		return app.WithCause(errors.New(closed.String()), errWrongPort)
+	}
+	return errors.New(closed.String())
+}
+
 // keptPorts returns the open ports of a baseline that a new version still declares.
 func keptPorts(b app.Baseline, a *app.App, declared []app.PortMapping, listeners []app.Listener) []int {
 	// A port that only the image names, and to which nothing is routed, may have been changed in the program's own configuration.
@@ -120,7 +138,7 @@ type trial struct {
 
 func (t *trial) record(err error, _, age time.Duration) Verdict {
 	isLate := age > t.limit
-	atWork := t.work.atWork(age) && (t.hasData || age < maxBusyTrial)
+	atWork := t.work.atWork(age) && (t.hasData || age < maxBusyTrial) && !errors.Is(err, errWrongPort)
 
 	switch {
 	case err == nil:

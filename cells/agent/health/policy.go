@@ -2,6 +2,7 @@ package health
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"time"
 
@@ -47,7 +48,7 @@ func (s *startup) record(err error, _, age time.Duration) Verdict {
 	switch {
 	case err == nil:
 		return Verdict{Status: app.HealthHealthy, final: true}
-	case age > s.limit && s.work.atWork(age):
+	case age > s.limit && s.work.atWork(age) && !errors.Is(err, errWrongPort):
 		s.extended = true
 		return Verdict{Status: app.HealthStarting, Reason: s.work.explain(err), Cause: app.CauseAtWork}
 	case age > s.limit:
