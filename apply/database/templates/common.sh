@@ -8,6 +8,7 @@
 #   revert     is restore from the kept data with the given name
 #   data_dir   prints the directory of the server's files
 #   kept       prints the names that restore has kept, one on each line
+#   databases  prints the names of all databases, one on each line, if they have names
 #   size_of    prints the bytes of one of those
 #   forget     deletes one of those
 #   log_in     logs in at the address $1 as $LATTICE_USER, with $LATTICE_PASSWORD
@@ -177,11 +178,35 @@ detached() {
 	"$@"
 }
 
-kept_prefix() { printf '%.33s_before_import_' "$(printf %s "${database:-data}" | tr -c 'A-Za-z0-9_' _)"; }
+# databases is redefined by the engines whose databases have names.
+databases() { :; }
+
+# stem_of prints as much of the name $1 as fits into the name of kept data. Different names can have the same stem.
+stem_of() { printf %.33s "$(printf %s "$1" | tr -c 'A-Za-z0-9_' _)"; }
+
+# namesakes prints the other databases that have the same stem as $database.
+namesakes() {
+	own=$(stem_of "${database:-data}")
+	all=$(databases) || return
+	printf '%s\n' "$all" | grep -vE "$kept_pattern" | while IFS= read -r other; do
+		[ "$other" = "${database:-data}" ] || [ "$(stem_of "$other")" != "$own" ] || printf '%s\n' "$other"
+	done
+}
+
+plain_prefix() { echo "$(stem_of "${database:-data}")_before_import_"; }
+
+marked_prefix() { printf '%.24s_%.8s_before_import_' "$(stem_of "${database:-data}")" "$(printf %s "${database:-data}" | md5sum)"; }
+
+# kept_prefix prints the start of the names of the kept data of $database. It has a digest unless the stem says whose data that is.
+kept_prefix() {
+	others=$(namesakes) || return
+	if [ -z "$others" ] && [ "$(stem_of "${database:-data}")" = "${database:-data}" ]; then plain_prefix; else marked_prefix; fi
+}
 
 # kept_name prints a new name for the data that an import replaces.
 kept_name() {
-	while name=$(kept_prefix)$(date -u +%Y%m%d_%H%M%S) && kept | grep -qx "$name"; do
+	prefix=$(kept_prefix) || return
+	while name=$prefix$(date -u +%Y%m%d_%H%M%S) && kept | grep -qx "$name"; do
 		sleep 1
 	done
 	echo "$name"
@@ -205,9 +230,22 @@ kept_sizes() {
 
 undo() {
 	begin_import
-	last=$(kept | grep -E "^$(kept_prefix)[0-9_]+\$" | tail -n 1)
-	[ -n "$last" ] || die "There is no data from before an import."
+	last=$(last_kept)
 	revert "$last"
+}
+
+# last_kept prints the name of what the last import of $database has replaced. Under a plain stem, that may be a namesake's data.
+last_kept() {
+	plain=$(plain_prefix)
+	last=$(kept | grep -E "^($plain|$(marked_prefix))[0-9_]+\$" | sed -E 's/.*([0-9]{8}_[0-9]{6})$/\1 &/' |
+		sort | tail -n 1 | cut -d ' ' -f 2)
+	[ -n "$last" ] || die "There is no data from before an import."
+
+	others=$(namesakes) || return
+	[ -z "$others" ] || [ "${last#"$plain"}" = "$last" ] ||
+		die "The kept data $last may be that of another database: $(echo "$others" | head -n 1). Save it with" \
+			"'ltc database dump $LATTICE_APP kept.sql --database $last', and import that file if it's the right one."
+	echo "$last"
 }
 
 # shellcheck disable=SC2034

@@ -291,6 +291,8 @@ drop_if_empty() {
 
 kept() { sql -e "SELECT schema_name $own_databases AND schema_name RLIKE '$kept_pattern' ORDER BY 1"; }
 
+databases() { sql -e "SELECT schema_name $own_databases"; }
+
 size_of() { sql -e "SELECT coalesce(sum(data_length + index_length), 0) FROM information_schema.tables WHERE table_schema = '$1'"; }
 
 log_in() { MYSQL_PWD=$LATTICE_PASSWORD mariadb -h "$1" -u "$LATTICE_USER" -e 'DO 1' "$database"; }

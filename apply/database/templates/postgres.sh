@@ -6,6 +6,7 @@ connect() {
 	PGPASSWORD=$(setting POSTGRES_PASSWORD)
 	export PGUSER="${PGUSER:-postgres}" PGPASSWORD
 	database=$(setting LATTICE_DATABASE POSTGRES_DB PGUSER)
+	[ "$(printf %s "$LATTICE_DATABASE" | wc -c)" -le 63 ] || die "The name of a database has at most 63 bytes: use a shorter one."
 	export PGDATABASE="$database"
 }
 
@@ -252,6 +253,8 @@ cron_launchers() {
 }
 
 kept() { sql -c "SELECT datname FROM pg_database WHERE datname ~ '$kept_pattern' ORDER BY 1"; }
+
+databases() { sql -c 'SELECT datname FROM pg_database'; }
 
 size_of() { sql -c "SELECT pg_database_size('$1')"; }
 
