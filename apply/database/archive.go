@@ -11,7 +11,7 @@ import (
 	"lattice/internal/lazy"
 )
 
-// This file decides about the archive for point-in-time recovery, and is pure.
+// This file decides what the archive for point-in-time recovery can restore, and is pure.
 //
 // The archive is the directory app.ArchiveDir in the database's own volume. A snapshot, a copy or a rollback so takes the data and its
 // history along together, and the WAL of two histories never meets. Its files don't change, and their names say all about them:
@@ -125,29 +125,47 @@ type slot struct {
 	tenure  string
 }
 
-// An index has the newest version of each segment and span, and the base backups, oldest first.
+// An index has the newest version of each segment and span, and the base backups, oldest first. Where the WAL of a base backup ends at a
+// gap, it also has the last version of a span before that, which knows until when that WAL is complete.
 type index struct {
-	wal, spans map[slot]ArchiveFile
-	bases      Archive
+	wal          map[slot]ArchiveFile
+	spans, bases Archive
 }
 
 func (a Archive) index() index {
-	x := index{wal: map[slot]ArchiveFile{}, spans: map[slot]ArchiveFile{}, bases: a.Only(BaseFile)}
+	x := index{wal: map[slot]ArchiveFile{}, bases: a.Only(BaseFile)}
 	for _, f := range a.Only(WALFile) {
 		if key := (slot{series: f.series, segment: f.segment}); f.end > x.wal[key].end {
 			x.wal[key] = f
 		}
 	}
-	for _, f := range a.Only(SpanFile) {
-		x.spans[slot{series: f.series, tenure: f.tenure}] = f
+
+	spans := a.Only(SpanFile)
+	x.spans = newestSpans(spans, func(ArchiveFile) bool { return true })
+	for _, base := range x.bases {
+		if wal := x.chain(base); len(wal) > 0 {
+			isComplete := func(span ArchiveFile) bool { return span.series == base.series && span.end <= wal[len(wal)-1].end }
+			x.spans = append(x.spans, newestSpans(spans, isComplete).Without(x.spans)...)
+		}
 	}
 	return x
+}
+
+// newestSpans returns the last of the wanted spans of each tenure. spans are sorted by time.
+func newestSpans(spans Archive, isWanted func(ArchiveFile) bool) Archive {
+	newest := map[slot]ArchiveFile{}
+	for _, f := range spans {
+		if isWanted(f) {
+			newest[slot{series: f.series, tenure: f.tenure}] = f
+		}
+	}
+	return slices.Collect(maps.Values(newest))
 }
 
 // Superseded returns the segments and spans of which there is a newer version.
 func (a Archive) Superseded() Archive {
 	x := a.index()
-	return a.Without(slices.Concat(x.bases, slices.Collect(maps.Values(x.wal)), slices.Collect(maps.Values(x.spans))))
+	return a.Without(slices.Concat(x.bases, slices.Collect(maps.Values(x.wal)), x.spans))
 }
 
 // chain returns the WAL that follows a base backup without a gap.
@@ -248,86 +266,4 @@ func (a Archive) Expired(since time.Time, keepFrom uint64) Archive {
 		}
 	}
 	return a.Without(needed)
-}
-
-// An Inventory is what a running server says about itself and its archive.
-type Inventory struct {
-	Files Archive
-
-	Head          uint64 // the position up to which the WAL was flushed, in bytes
-	DatabaseBytes int64  // of all databases in the server
-	FreeBytes     int64  // what the volume can still take
-	Problem       string // why the WAL wasn't archived up to Head; empty if it was
-
-	series string
-}
-
-// Upkeep is what to do with an archive.
-type Upkeep struct {
-	Remove   Archive
-	MaxBytes int64 // the archive's bound
-
-	BaseBytes int64 // take a base backup that is smaller than this; 0: none is due
-	HasShrunk bool  // Remove has files that are in the window
-	HasGap    bool  // there are base backups, but none of them has the WAL up to now
-}
-
-// Rules for base backups and the size of an archive.
-const (
-	minBaseInterval = time.Hour // unless the present can't be restored
-	minReplayBytes  = 1 << 30   // WAL that is replayed fast enough, however small the database is
-	idleBytes       = 2 * segmentBytes
-
-	minArchiveBytes = 10 << 30
-	archivePerByte  = 5 // of the database
-)
-
-// Plan decides about the archive. maxBytes is the user's bound, or 0. baseFrom is Head when the base backup began that is being taken,
-// or 0. An archive never keeps more than half of the room that it could have, so it gives way as the disk fills.
-func (inv Inventory) Plan(now time.Time, maxBytes int64, baseFrom uint64) (u Upkeep) {
-	room := (max(0, inv.FreeBytes) + inv.Files.Bytes()) / 2
-	u.MaxBytes = min(room, cmp.Or(maxBytes, max(minArchiveBytes, archivePerByte*inv.DatabaseBytes)))
-
-	since := now.Add(-app.RecoveryWindow)
-	kept := inv.Files.Without(inv.Files.Expired(since, baseFrom))
-	for bases := kept.Only(BaseFile); len(bases) > 0; bases = kept.Only(BaseFile) {
-		limit := u.MaxBytes
-		if len(bases) == 1 { // it's replaced first, if the disk allows that
-			limit = room
-		}
-		if kept.Bytes() <= limit {
-			break
-		}
-
-		u.HasShrunk = true
-		kept = kept.Without(bases[:1])
-		kept = kept.Without(kept.Expired(since, baseFrom))
-	}
-	u.Remove = inv.Files.Without(kept)
-	if baseFrom != 0 || inv.Problem != "" {
-		return u
-	}
-
-	isDue := true
-	x := kept.index()
-	if own := slices.DeleteFunc(x.bases, func(f ArchiveFile) bool { return f.series != inv.series }); len(own) > 0 {
-		newest := own[len(own)-1]
-		replay := int64(inv.Head - min(inv.Head, newest.end))
-		isSlow := now.Sub(newest.at) > minBaseInterval && replay > max(minReplayBytes, inv.DatabaseBytes)
-		isOld := newest.at.Before(since) && replay > idleBytes
-		isTooLarge := now.Sub(newest.at) > minBaseInterval/4 && kept.Bytes() > u.MaxBytes && replay > idleBytes
-		u.HasGap = !x.reaches(newest, inv.Head)
-		isDue = u.HasGap || isSlow || isOld || isTooLarge
-	}
-	if isDue {
-		u.BaseBytes = max(1, min(u.MaxBytes, (inv.FreeBytes+u.Remove.Bytes())/2))
-	}
-	return u
-}
-
-// IsCurrent reports whether the archive can restore all up to Head.
-func (inv Inventory) IsCurrent() bool {
-	x := inv.Files.index()
-	return inv.Problem == "" &&
-		slices.ContainsFunc(x.bases, func(base ArchiveFile) bool { return base.series == inv.series && x.reaches(base, inv.Head) })
 }

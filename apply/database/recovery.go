@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -37,9 +38,12 @@ func (t *Template) CanRecover(major string) bool {
 type FileReader func(ctx context.Context, each func(name string, size int64, content io.Reader) error) error
 
 // ArchiveWAL adds all that was committed before this second to the archive, for a tenure of lower-case letters and digits. If that
-// fails, but the archive can be listed, the result has a Problem.
-func (s *Server) ArchiveWAL(ctx context.Context, tenure string) (Inventory, error) {
-	inv, err := s.list(ctx, s.recoveryRequest("archive_wal", tenure))
+// fails, but the archive can be listed, the result has a Problem. With pause, or once the room runs out, it lets the server delete the WAL
+// instead.
+func (s *Server) ArchiveWAL(ctx context.Context, tenure string, pause bool) (Inventory, error) {
+	reserve := reserveOf(s.LimitMB)
+	inv, err := s.list(ctx, s.recoveryRequest("archive_wal", tenure, fmt.Sprint(reserve>>10), fmt.Sprint(pause)))
+	inv.reserve = reserve
 	if err == nil && inv.series == "" {
 		err = errors.New("the server didn't say how far its WAL goes")
 	}
@@ -79,6 +83,8 @@ func parseInventory(text string) (inv Inventory) {
 			inv.Head, _ = strconv.ParseUint(fields[2], 10, 60)
 			inv.DatabaseBytes = size(fields[3], 1)
 			inv.FreeBytes = size(fields[4], 1<<10)
+		case slices.Equal(fields, []string{"paused"}):
+			inv.isPaused = true
 		case len(fields) > 1 && fields[0] == "problem" && len(inv.Problem) < maxProblem:
 			inv.Problem = strings.TrimSpace(fmt.Sprintf("%s %.*s", inv.Problem, maxProblem, printable.Line(strings.Join(fields[1:], " "))))
 		}

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/app/human"
 	"lattice/app/sessions"
 	"lattice/apply/database"
 	"lattice/internal/backoff"
@@ -27,7 +26,7 @@ const archiveKind = "database-archives"
 const (
 	dueInterval    = 2 * time.Second // between two looks for rounds that are due
 	roundInterval  = time.Minute
-	busyInterval   = 10 * time.Second // between two rounds while the server writes more than busyBytes in one
+	busyInterval   = 10 * time.Second // between two rounds while room is short, or the server writes more than busyBytes in one
 	busyBytes      = 128 << 20
 	roundTimeout   = 30 * time.Minute
 	baseTimeout    = 24 * time.Hour
@@ -46,6 +45,7 @@ type archiveRecord struct {
 	Head   uint64 `json:"head,omitempty"`   // see database.Inventory
 
 	IsCurrent bool  `json:"is_current,omitempty"` // the last window of the current volume reached the last round
+	IsPaused  bool  `json:"is_paused,omitempty"`  // the last round has found no room to go on; see database.Upkeep
 	Bytes     int64 `json:"bytes,omitempty"`
 	MaxBytes  int64 `json:"max_bytes,omitempty"`
 
@@ -69,40 +69,13 @@ type archiver struct {
 	baseFrom  uint64             // see database.Inventory.Plan
 	baseAfter time.Time          // when a base backup may be tried again
 	readers   int                // restores and uploads that need the files of an earlier round
+	restores  int                // those of the readers that are restores
 	troubles  map[task]trouble
 
 	copying map[database.FileKind]bool // the uploads that are running: of base backups, or of all other files
 	offsite map[string]app.TimeRanges  // by tenure; nil until the location was read
 
 	offsiteBases []string // the names of the base backups that were last seen there, and then their tenure
-}
-
-// A task is a part of the work on an archive that can fail by itself. Its value completes "can't".
-type task string
-
-const (
-	archiving    task = "archive the WAL of %s"
-	takingBase   task = "take a base backup of %s"
-	keeping      task = "keep the whole window for point-in-time recovery of %s"
-	copyingWAL   task = "copy the WAL of %s to the backup location"
-	copyingBases task = "copy a base backup of %s to the backup location"
-)
-
-// A trouble is a series of failures.
-type trouble struct {
-	text        string
-	since, last time.Time
-}
-
-// isReported reports whether users should hear of t. One failure may be due to a restart. A loss is shown for an hour.
-func (t trouble) isReported(of task, now time.Time) bool {
-	switch of {
-	case keeping:
-		return now.Sub(t.last) < time.Hour
-	case takingBase: // the third attempt only comes after baseRetryDelay
-		return t.last.After(t.since)
-	}
-	return t.last.Sub(t.since) >= roundInterval
 }
 
 func (m *Manager) archiverOf(name string) *archiver {
@@ -119,23 +92,16 @@ func (a *archiver) locked(do func()) {
 	do()
 }
 
-// keepFiles keeps rounds from deleting files until release is called, unless they need the room.
+// keepFiles keeps rounds from deleting files until release is called, unless the database needs the room.
 func (a *archiver) keepFiles() (release func()) {
-	a.locked(func() { a.readers++ })
-	return func() { a.locked(func() { a.readers-- }) }
-}
-
-// report records the result of a task.
-func (a *archiver) report(of task, err error) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-
-	if err == nil {
-		delete(a.troubles, of)
-		return
+	add := func(n int) {
+		a.locked(func() {
+			a.readers += n
+			a.restores += n
+		})
 	}
-	now := time.Now()
-	a.troubles[of] = trouble{text: err.Error(), since: cmp.Or(a.troubles[of].since, now), last: now}
+	add(1)
+	return func() { add(-1) }
 }
 
 // archiveOf returns the record of a database's archive with the times of the last round, which aren't stored while nothing else changes.
@@ -299,21 +265,26 @@ func (m *Manager) round(ctx context.Context, s service, isBackground bool) (r ro
 		rec.Data = data
 		rec.Tenure = strings.ToLower(rand.Text()[:12])
 		rec.IsCurrent = false
+		rec.IsPaused = false
 		if err := m.archives.Put(name, rec); err != nil {
 			return r, err
 		}
 	}
 
 	var baseFrom uint64 // from before the listing, which may just miss the base backup
-	var isBeingRead bool
+	var isBeingRead, isRestoring bool
 	a.locked(func() {
 		baseFrom = a.baseFrom
 		isBeingRead = a.readers > 0
+		isRestoring = a.restores > 0 || !isBackground
 	})
-	if r.Inventory, err = server.ArchiveWAL(ctx, rec.Tenure); err != nil {
+	if r.Inventory, err = server.ArchiveWAL(ctx, rec.Tenure, rec.IsPaused); err != nil {
 		return r, err
 	}
 	r.upkeep = r.Plan(time.Now(), int64(rec.MaxMB)<<20, baseFrom)
+	if isRestoring {
+		r.upkeep = r.upkeep.DuringRestore()
+	}
 	if !isBeingRead || r.upkeep.HasShrunk {
 		if err := server.RemoveFiles(ctx, r.upkeep.Remove); err != nil {
 			return r, err
@@ -324,6 +295,7 @@ func (m *Manager) round(ctx context.Context, s service, isBackground bool) (r ro
 	r.server = server
 	r.tenure = rec.Tenure
 	r.backup = m.Describe(volume.VolumeKey)
+	a.report(growing, describePause(name, r))
 	if loss := describeLoss(name, r.upkeep); loss != nil {
 		a.report(keeping, loss)
 	}
@@ -353,17 +325,6 @@ func (m *Manager) archiveServer(s service, isBackground bool) (*database.Server,
 	return server, volume, nil
 }
 
-func describeLoss(name string, u database.Upkeep) error {
-	switch {
-	case u.HasShrunk:
-		return fmt.Errorf("its oldest part was deleted, because the archive only has room for %s: make room on its disk or volume, "+
-			"or raise the bound with 'ltc database recovery %s on --max-size SIZE'", human.Size(u.MaxBytes), name)
-	case u.HasGap:
-		return errors.New("it has a gap, because the server had no room for its WAL until that was archived")
-	}
-	return nil
-}
-
 // recordRound updates the record of an archive. An idle database causes no writes to the store.
 func (m *Manager) recordRound(s service, was archiveRecord, volumeID string, r roundResult) error {
 	name := s.status.App.Name
@@ -373,7 +334,8 @@ func (m *Manager) recordRound(s service, was archiveRecord, volumeID string, r r
 	rec.Head = r.Head
 	rec.Bytes = r.Files.Bytes()
 	rec.MaxBytes = r.upkeep.MaxBytes
-	rec.IsCurrent = r.IsCurrent()
+	rec.IsCurrent = r.IsCurrent() && !r.upkeep.Pause
+	rec.IsPaused = r.upkeep.Pause
 	rec.Volumes = maps.Collect(maps.All(was.Volumes))
 	rec.Volumes[volumeID] = history{Version: s.Versions[0], Windows: windows}
 	maps.DeleteFunc(rec.Volumes, func(id string, h history) bool {
@@ -383,13 +345,14 @@ func (m *Manager) recordRound(s service, was archiveRecord, volumeID string, r r
 	a := m.archiverOf(name)
 	a.locked(func() {
 		a.latest = &rec
-		if was.Head != 0 && r.Head > was.Head+busyBytes {
+		isBusy := was.Head != 0 && r.Head > was.Head+busyBytes
+		if isBusy || was.IsPaused || rec.IsPaused {
 			a.nextAt = time.Now().Add(busyInterval)
 		}
 	})
 
 	hasSameStart := func(a, b app.TimeRange) bool { return a.From.Equal(b.From) }
-	isUnchanged := rec.Head == was.Head && rec.IsCurrent == was.IsCurrent && rec.Bytes == was.Bytes &&
+	isUnchanged := rec.Head == was.Head && rec.IsCurrent == was.IsCurrent && rec.IsPaused == was.IsPaused && rec.Bytes == was.Bytes &&
 		slices.EqualFunc(windows, was.Volumes[volumeID].Windows, hasSameStart)
 	if isUnchanged && was.MaxBytes != 0 {
 		return nil
@@ -442,36 +405,4 @@ func (m *Manager) recoveryOf(s service) *app.Recovery {
 	r.Windows = append(app.TimeRanges{}, r.Windows.Since(time.Time{})...)
 	r.Offsite = r.Offsite.Since(time.Time{})
 	return r
-}
-
-// Problems returns the work on archives that keeps failing.
-func (m *Manager) Problems(now time.Time) (all []app.Problem) {
-	for _, name := range slices.Sorted(maps.Keys(m.archives.All())) {
-		if problems := m.problemsOf(name, now); len(problems) > 0 && m.Server(name) != nil {
-			all = append(all, problems...)
-		}
-	}
-	return all
-}
-
-func (m *Manager) problemsOf(name string, now time.Time) (all []app.Problem) {
-	a := m.archiverOf(name)
-	a.mu.Lock()
-	defer a.mu.Unlock()
-
-	for _, of := range slices.Sorted(maps.Keys(a.troubles)) {
-		if t := a.troubles[of]; t.isReported(of, now) {
-			all = append(all, app.Problem{
-				What:    "can't " + fmt.Sprintf(string(of), name),
-				Error:   t.text,
-				Since:   t.since,
-				Apps:    []string{name},
-				Project: app.ProjectOf(name),
-				Rule:    app.AlertBackup,
-				Command: "database show " + name,
-				Advice:  "shows the times that it can be restored to",
-			})
-		}
-	}
-	return all
 }

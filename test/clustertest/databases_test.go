@@ -36,6 +36,7 @@ type databaseCluster struct {
 	badSchema, badArchive     atomic.Bool
 
 	replayDelay atomic.Int64 // a time.Duration
+	ballastKiB  atomic.Int64 // what other files take of a terabyte
 }
 
 func addDatabasePrograms(t *testing.T, cluster *clustertest.Cluster) *databaseCluster {
@@ -435,7 +436,8 @@ func testAppsWaitForTheirDatabase(t *testing.T) {
 		c.unready.Store(true)
 		time.Sleep(time.Minute)
 		spec := app.Spec{Image: oldImage, Command: []string{"web"}, Compose: isCompose}
-		must(c.CreateApp(ctx, app.App{Name: "web.shop", Spec: spec, Scale: app.Scale{Instances: 1}}))(t)
+		routing := app.Routing{Routes: []app.Route{{Host: "web-shop"}}}
+		must(c.CreateApp(ctx, app.App{Name: "web.shop", Spec: spec, Scale: app.Scale{Instances: 1}, Routing: routing}))(t)
 		time.Sleep(2 * time.Minute)
 		if reason := c.Status("web.shop").Instances[0].Reason; len(started) > 0 || !strings.Contains(reason, "waiting for its database") {
 			t.Fatalf("web has started %d times, with the reason %q", len(started), reason)

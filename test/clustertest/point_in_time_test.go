@@ -49,7 +49,7 @@ func (c *databaseCluster) runArchiveCommand(p *clustertest.Process) (isKnown boo
 	function, args := p.Args[4], p.Args[5:]
 	switch function {
 	case "archive_wal", "take_base":
-		return true, c.archive(p, rowsFile, archive, function == "take_base", args[0])
+		return true, c.archive(p, rowsFile, archive, function == "take_base", args)
 	case "list_archive":
 		listArchive(p, filesIn(args[0]))
 	case "remove_files":
@@ -86,7 +86,7 @@ func listArchive(p *clustertest.Process, dir string) (names []string) {
 	return names
 }
 
-func (c *databaseCluster) archive(p *clustertest.Process, rowsFile, dir string, isBase bool, tenure string) error {
+func (c *databaseCluster) archive(p *clustertest.Process, rowsFile, dir string, isBase bool, args []string) error {
 	if c.badArchive.Load() {
 		return io.ErrShortWrite
 	}
@@ -104,6 +104,14 @@ func (c *databaseCluster) archive(p *clustertest.Process, rowsFile, dir string, 
 		return os.WriteFile(name+".base.gz", nil, 0o600)
 	}
 
+	tenure, isPaused := args[0], args[2] == "true"
+	p.Println("server abc-00000001", head, 1000, 1<<30-c.ballastKiB.Load())
+	defer listArchive(p, dir)
+	if isPaused {
+		p.Println("paused")
+		return nil
+	}
+
 	from := fmt.Sprint(time.Now().Unix())
 	if spans, _ := filepath.Glob(dir + "/*-" + tenure + ".span"); len(spans) > 0 {
 		from = strings.Split(filepath.Base(spans[0]), "-")[4]
@@ -111,10 +119,7 @@ func (c *databaseCluster) archive(p *clustertest.Process, rowsFile, dir string, 
 	if same, _ := filepath.Glob(fmt.Sprintf("%s/*-%X.wal.gz", dir, head)); len(same) == 0 {
 		_ = os.WriteFile(name+".wal.gz", wal, 0o600)
 	}
-	err := os.WriteFile(name+"-"+from+"-"+tenure+".span", nil, 0o600)
-	p.Println("server abc-00000001", head, 1000, 1<<30)
-	listArchive(p, dir)
-	return err
+	return os.WriteFile(name+"-"+from+"-"+tenure+".span", nil, 0o600)
 }
 
 func printFiles(p *clustertest.Process, dir string) error {
@@ -394,6 +399,30 @@ func TestArchiveThatFailsIsAnAlert(t *testing.T) {
 		c.badArchive.Store(false)
 		time.Sleep(15 * time.Minute)
 		if r := c.recovery(); isAlert() || len(r.Windows) != 1 || r.Problem != "" {
+			t.Errorf("got %+v, and the alert is %t", r, isAlert())
+		}
+	})
+}
+
+func TestArchivePausesWhileRoomIsShort(t *testing.T) {
+	clustertest.Virtual(t, func(t *testing.T) {
+		c, _ := newDatabaseCluster(t)
+		good := c.writeAndMark("good rows")
+		isAlert := func() bool {
+			return slices.ContainsFunc(must(c.Alerts(t.Context()))(t), func(a app.Alert) bool { return a.Rule == app.AlertBackup })
+		}
+
+		c.write("a mistake")
+		c.ballastKiB.Store(1<<30 - 200<<10)
+		time.Sleep(15 * time.Minute)
+		if r := c.recovery(); !isAlert() || r.Windows.Contains(time.Now()) || !strings.Contains(r.Problem, "resumes by itself") {
+			t.Errorf("got %+v, and the alert is %t", r, isAlert())
+		}
+		c.expectRowsAt(good, "good rows")
+
+		c.ballastKiB.Store(0)
+		time.Sleep(15 * time.Minute)
+		if r := c.recovery(); isAlert() || !r.Windows.Contains(time.Now()) || !r.Windows.Contains(good) || r.Problem != "" {
 			t.Errorf("got %+v, and the alert is %t", r, isAlert())
 		}
 	})

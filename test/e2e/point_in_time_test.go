@@ -256,10 +256,8 @@ func TestPointInTimeFaults(t *testing.T) {
 	u.awaitWindow()
 	has(t, u.sh("ltc database show db"), "it has a gap")
 
-	// Nobody archives, and the server drops the slot rather than keep more WAL. What was archived before stays restorable,
-	// except for its last twelve seconds.
+	// Nobody archives, and the server drops the slot rather than keep more WAL. What was archived before stays restorable.
 	archived := u.mark()
-	time.Sleep(14 * time.Second)
 	u.send("db", "INSERT INTO filler VALUES (1);")
 	u.expectAt(u.mark(), "two three")
 	u.send("db", "ALTER SYSTEM SET max_slot_wal_keep_size = 16; SELECT pg_reload_conf();")
@@ -278,11 +276,11 @@ func TestPointInTimeFaults(t *testing.T) {
 	u.expectAt(archived, "two three")
 	u.expectAt(u.mark(), "two three four")
 
-	// The volume fills. The archive gives way, and begins again when there is room.
+	// The volume fills. The archive pauses, and resumes when there is room.
 	u.sh("ltc volume set db --size 2G")
 	u.awaitWindow()
 	u.inArchive(`dd if=/dev/zero of=../ballast bs=1M count=$((2048 - 200 - $(du -sm .. | cut -f 1)))`)
-	eventually(t, 3*time.Minute, "the archive has given way", func() string {
+	eventually(t, 3*time.Minute, "the archive has paused", func() string {
 		u.add("db", "x")
 		out := u.sh("ltc database recovery db on; sleep 2; ltc database show db")
 		return either(strings.Contains(out, "which the database needs for itself"), out)
@@ -322,6 +320,33 @@ func TestPointInTimeFaults(t *testing.T) {
 	u.awaitWindow()
 	u.send("db", "CREATE TABLESPACE other LOCATION '/tmp/space';")
 	u.isRefused("ltc database restore db --as rescue --at "+u.mark(), "the nearest time that works", "tablespaces")
+}
+
+// TestMistakeKeepsItsWayBack updates all rows in a volume that has no room to archive that.
+func TestMistakeKeepsItsWayBack(t *testing.T) {
+	tier.Long(t, "data")
+	t.Parallel()
+	a := newLab(t, "a").host("a")
+	a.up()
+	u := newRewinder(t, a)
+	u.create()
+	u.sh("ltc volume set db --size 400M")
+	u.awaitWindow()
+	u.send("db", "CREATE TABLE items AS SELECT 5 AS price, pg_read_binary_file('/dev/urandom', 0, 1000) FROM generate_series(1, 50000);")
+	u.add("db", "one")
+	good := u.mark()
+	u.send("db", "UPDATE items SET price = 0; DELETE FROM words;")
+	u.expectAt(good, "one")
+
+	u.add("db", "two")
+	skipped := u.mark()
+	has(t, u.sh("ltc database show db"), "resumes by itself")
+	u.isRefused("ltc database restore db --as rescue --at "+skipped, "the nearest time that works")
+
+	u.sh("ltc volume set db --size 2G")
+	u.awaitWindow()
+	u.expectAt(good, "one")
+	u.expectAt(u.mark(), "two")
 }
 
 // directly returns a command that runs SQL in the database without Lattice.

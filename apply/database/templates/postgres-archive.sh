@@ -61,11 +61,13 @@ read_state() {
 	EOF
 }
 
-# archive_wal copies the new WAL, and extends the span of the tenure $1. It lists the archive even if that has failed.
+# archive_wal copies the new WAL, and extends the span of the tenure $1. It pauses if $3 is true, or when less than $2 KiB are free.
+# It lists the archive even if that has failed.
 archive_wal() {
+	tenure=$1 reserve=$2 is_paused=$3
 	read_state
 	free=$(free_kib)
-	copy_wal "$1" 2>&1 >/dev/null | sed 's/^/problem /'
+	{ copy_wal 2>&1 >/dev/null | sed 's/^/problem /'; } 3>&1
 	printf 'server %s-%s %s %s %s\n' "$system" "$timeline" "$flushed" "$database_bytes" "$(free_kib)"
 	list_archive "$LATTICE_ARCHIVE"
 }
@@ -74,28 +76,68 @@ copy_wal() {
 	[ "$segment_size" = $segment_bytes ] || give_up "Only WAL segments of 16 MB can be archived."
 	[ "$tablespaces" = 0 ] || give_up "A server with tablespaces can't be restored. Drop them, or turn point-in-time recovery off."
 	[ "$bans" = 0 ] || give_up "The server is set to have no replication slots. Reset wal_level and max_replication_slots."
-	reserve=262144
-	[ "$LATTICE_LIMIT" = 0 ] || [ $((LATTICE_LIMIT / 8)) -ge $reserve ] || reserve=$((LATTICE_LIMIT / 8))
-	need_room
+	[ "$is_paused" = false ] && [ "$free" -ge "$reserve" ] || pause "$retained"
 	open_archive
 	limit_slot
 	[ "$retained" != 0 ] || create_slot
 
+	archived=$retained
 	number=$((retained / segment_bytes))
 	while [ $((number * segment_bytes)) -lt "$flushed" ]; do
 		copy_segment $number
 		number=$((number + 1))
-		[ $((number % 4)) != 0 ] || { free=$(free_kib) && need_room; }
+		archived=$end
+		[ "$archived" = "$flushed" ] || has_room || pause "$archived"
 	done
 
-	for span in "$system-$timeline"*"-$1.span"; do
+	write_span "$until" "$flushed"
+	[ "$retained" = "$flushed" ] || sql -c "SELECT pg_replication_slot_advance('$slot', '$(position "$flushed")')"
+}
+
+position() { printf %X/%X $(($1 >> 32)) $(($1 & 0xFFFFFFFF)); }
+
+# has_room follows the copy of a segment. Measuring is slow, so it first assumes that the segment didn't shrink.
+has_room() {
+	free=$((free - segment_bytes / 1024))
+	[ $((number % 4)) != 0 ] && [ $free -ge "$reserve" ] || free=$(free_kib)
+	[ "$free" -ge "$reserve" ]
+}
+
+# write_span records that all that was committed by the time $1 ends before the position $2.
+write_span() {
+	for span in "$system-$timeline"*"-$tenure.span"; do
 		[ ! -e "$span" ] || started=$(echo "$span" | cut -d - -f 5)
 	done
-	sync .
-	tar -cf .$$.part -C "$data" postgresql.auto.conf pg_hba.conf
-	name=$(segment_name $((flushed / segment_bytes)))
-	commit .$$.part "$(printf '%s-%s-%s-%X-%s-%s.span' "$system" "$name" "$until" "$flushed" "$started" "$1")"
-	[ "$retained" = "$flushed" ] || sql -c "SELECT pg_replication_slot_advance('$slot', '$(printf %X/%X $((flushed >> 32)) $((flushed & 0xFFFFFFFF)))')"
+	name=$(segment_name $(($2 / segment_bytes)))
+	sync . && tar -cf .$$.part -C "$data" postgresql.auto.conf pg_hba.conf &&
+		commit .$$.part "$(printf '%s-%s-%s-%X-%s-%s.span' "$system" "$name" "$1" "$2" "$started" "$tenure")"
+}
+
+# pause ends a round that has archived the WAL up to the position $1, and lets the server delete the rest. The span then ends just before
+# the first commit that is left out, which may be the mistake that has used up the room.
+pause() {
+	[ "$1" = 0 ] || (open_archive && complete=$(complete_until "$1") && write_span "$complete" "$1") 2>/dev/null || true
+	drop_slot
+	echo paused >&3
+	exit
+}
+
+# complete_until prints the last second by which no commit was made that ends after the position $1.
+complete_until() {
+	first=$(segment_name $((($1 - 1) / segment_bytes)))
+	before=$(transactions_up_to "$1" | grep -c ' desc: COMMIT')
+	earliest=$({ transactions_up_to "$flushed" && echo complete; } | awk -v before="$before" '
+		/ desc: COMMIT/ && ++count > before + 0 {
+			match($0, /[0-9]+-[0-9]+-[0-9]+ [0-9:.]+/)
+			if (earliest == "" || substr($0, RSTART, RLENGTH) < earliest) earliest = substr($0, RSTART, RLENGTH)
+		}
+		END { if ($0 != "complete") exit 1; print earliest }') || return
+	sql -c "SELECT least($until, ceil(extract(epoch FROM nullif('$earliest', '')::timestamp)) - 1)::bigint"
+}
+
+transactions_up_to() {
+	last=$(segment_name $((($1 - 1) / segment_bytes)))
+	LC_ALL=C TZ=UTC pg_waldump -p "$data/pg_wal" -r Transaction -e "$(position "$1")" "$first" "$last"
 }
 
 # give_up fails, and lets the server delete the WAL that is waiting. That leaves a gap.
@@ -103,8 +145,6 @@ give_up() {
 	drop_slot
 	die "$1"
 }
-
-need_room() { [ "$free" -ge "$reserve" ] || give_up "Only $((free / 1024)) MiB are free, which the database needs for itself."; }
 
 # open_archive enters the archive, and deletes what interrupted commands have left there.
 open_archive() {
@@ -159,10 +199,21 @@ copy_segment() {
 	segment=$data/pg_wal/$name
 	written=$until
 	[ $((end % segment_bytes)) != 0 ] || written=$(stat -c %Y "$segment")
-	{ head -c $((end - $1 * segment_bytes)) "$segment" || touch .$$.failed.part; } | compress >.$$.part
+	length=$((end - $1 * segment_bytes))
+
+	# A size limit also counts overwritten data until the file system has committed, so it can be reached while there seems to be room.
+	if ! pack_segment 2>/dev/null && ! error=$(discard_parts && pack_segment 2>&1); then
+		discard_parts
+		case $error in *'No space left'* | *'uota exceeded'*) pause "$archived" ;; esac
+		die "$error"
+	fi
 	[ -e "$segment" ] && [ ! -e .$$.failed.part ] || die "The WAL segment $name can't be read."
 	commit .$$.part "$system-$name-$written-$suffix.$format"
 }
+
+pack_segment() { { head -c "$length" "$segment" || touch .$$.failed.part; } | LC_ALL=C compress >.$$.part; }
+
+discard_parts() { rm -f .$$.part .$$.failed.part && sync -f .; }
 
 # take_base archives a base backup of less than $1 bytes. A commit follows it, so that every restore from it has one to stop at.
 take_base() {
