@@ -154,6 +154,30 @@ type BackupPlan struct {
 	BackupScope
 	Volume VolumeKey `json:"volume,omitzero"` // set if the plan covers a single volume of Project
 	VolumeBackupPlan
+
+	// SameDisk means that the plan writes to the disk that has its data, so that both are lost if that disk fails.
+	SameDisk bool `json:"same_disk,omitempty"`
+}
+
+// A BackupDisk says which data is on the disk of the backup location. The zero value is a location on a disk of its own.
+type BackupDisk struct {
+	HasState bool   // the cluster's state
+	Cell     string // whose volumes are there, if any
+}
+
+// Holds reports whether the disk has data that p backs up. A project without volumes may still have directories on the machine.
+func (d BackupDisk) Holds(p BackupPlan, volumes []VolumeStatus) bool {
+	var cells []string
+	for _, v := range volumes {
+		isInScope := p.Cluster || ProjectOf(v.Owner()) == p.Project
+		isCovered := isInScope && (!p.Volume.IsValid() || v.VolumeKey == p.Volume)
+		if isCovered && v.State != VolumeRemoving && v.State != VolumeSpare {
+			cells = append(cells, v.Cell)
+		}
+	}
+
+	hasVolumes := d.Cell != "" && (len(cells) == 0 || slices.Contains(cells, d.Cell))
+	return hasVolumes || (p.Cluster && d.HasState)
 }
 
 // A BackupRepository is the state of the restic repository of a project, or of the cluster's state.

@@ -88,7 +88,7 @@ Only admins can change a plan that an admin has set, or delete its backups.` + v
 		}
 
 		if len(names) == 0 {
-			return reportPlan(st, scope.String(), p, c.PlanBackups(cmd.Context(), scope, p))
+			return reportPlan(cmd.Context(), st, c, scope.String(), p, c.PlanBackups(cmd.Context(), scope, p))
 		}
 
 		for _, name := range names {
@@ -100,23 +100,10 @@ Only admins can change a plan that an admin has set, or delete its backups.` + v
 		}
 
 		return eachVolume(st, cmd, names, "planned", func(c *client.Client, v app.VolumeStatus) error {
-			return reportPlan(st, v.VolumeKey.String(), p, c.PlanVolumeBackups(cmd.Context(), v.ID, p))
+			return reportPlan(cmd.Context(), st, c, v.VolumeKey.String(), p, c.PlanVolumeBackups(cmd.Context(), v.ID, p))
 		})
 	}
 	return cmd
-}
-
-func reportPlan(st *cmdutil.Streams, what string, p app.VolumeBackupPlan, err error) error {
-	subject := strings.Replace(what, "the ", "The ", 1)
-	switch {
-	case err != nil:
-		return fmt.Errorf("plan backups of %s: %w", what, err)
-	case p.Cron == "":
-		st.Success(what, "%s is no longer backed up on a schedule.", subject)
-	default:
-		st.Success(what, "%s will be backed up at these times: %s", subject, p.Cron)
-	}
-	return nil
 }
 
 // backUp makes backups now. The name of an app includes its mounted directories.
@@ -408,6 +395,7 @@ func newBackupsStatus(st *cmdutil.Streams) *cobra.Command {
 		}
 		none := "No plans. Make one: " + st.Program + " volume backup --cluster --every @daily --keep 7"
 		err = cmdutil.PrintList(st, *out, status.Plans, planSubject, plansTable, none)
+		warnOfSameDisk(st, status.Plans)
 		if len(status.Drills) > 0 && !st.Quiet {
 			fmt.Fprintln(st.Out)
 			drillsTable(status.Drills).Write(st.Out)
@@ -437,33 +425,4 @@ func newBackupsStatus(st *cmdutil.Streams) *cobra.Command {
 		return nil
 	})
 	return cmd
-}
-
-func planSubject(p app.BackupPlan) string {
-	if p.Volume.IsValid() {
-		return p.Volume.String()
-	}
-	return p.BackupScope.String()
-}
-
-func plansTable(all []app.BackupPlan) *cmdutil.Table {
-	var t cmdutil.Table
-	t.Header("Plan for", "Schedule", "Keeps", "Next", "Managed by", "Problem")
-	for _, p := range all {
-		var keeps []string
-		for i, n := range []int{p.Keep, p.KeepDaily, p.KeepWeekly, p.KeepMonthly} {
-			if n > 0 {
-				keeps = append(keeps, fmt.Sprint(n, " ", []string{"newest", "daily", "weekly", "monthly"}[i]))
-			}
-		}
-
-		managers := "admins"
-		if p.ProjectOwned {
-			managers = "editors"
-		}
-		t.Row(cmdutil.Styled(planSubject(p), cmdutil.Bold), p.Cron, cmp.Or(strings.Join(keeps, ", "), "all"), cmdutil.LocalTime(p.NextAt),
-			managers, cmdutil.Styled(p.Error, cmdutil.Red))
-	}
-
-	return &t
 }

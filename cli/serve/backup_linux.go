@@ -18,6 +18,7 @@ import (
 	"lattice/node/config"
 	"lattice/node/host/install"
 	"lattice/node/replica/backup"
+	"lattice/store/volumebackup"
 )
 
 // nodeFlags select the Lattice installation on this machine.
@@ -151,6 +152,9 @@ passphrase separately: you can't restore the backup without it. The file is in a
 		}
 
 		st.Success(args[0], "Backup saved to %s. Keep the passphrase somewhere else: you can't restore the backup without it.", args[0])
+		if volumebackup.OnSameDisk(args[0], cfg.Brain.DataDir) {
+			st.Warn("It's on the disk that has the brain's data, so both are lost if that fails. Copy it to another machine.")
+		}
 		st.Info("It has the brain's state, but no volume's data: '%s volume backup APP' backs that up.", cmdutil.ClientProgram())
 		return nil
 	}

@@ -82,11 +82,20 @@ func (b *Backups) changePlan(scope app.BackupScope, change func(app.VolumeBackup
 func (b *Backups) Status() app.BackupStatus {
 	st := app.BackupStatus{Passphrase: b.repos.HasPassphrase(), Plans: b.scopePlans(), Repositories: b.repos.Repositories()}
 	st.Location = b.repos.Location()
-	for _, v := range b.vc.volumes.List() {
+	all := b.vc.volumes.List()
+	for _, v := range all {
 		if v.Backups != nil && v.State != app.VolumeRemoving {
 			scope := app.BackupScope{Project: app.ProjectOf(v.Owner())}
 			st.Plans = append(st.Plans, app.BackupPlan{BackupScope: scope, Volume: v.VolumeKey, VolumeBackupPlan: *v.Backups})
 		}
+	}
+	if len(st.Plans) == 0 {
+		return st
+	}
+
+	disk := b.repos.Disk()
+	for i, p := range st.Plans {
+		st.Plans[i].SameDisk = disk.Holds(p, all)
 	}
 	return st
 }

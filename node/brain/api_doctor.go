@@ -30,6 +30,7 @@ func (p doctorAPI) Diagnose(ctx context.Context) []app.Finding {
 	fs = append(fs, l.checkLeftOut()...)
 	fs = append(fs, doctor.Git(len(l.ssh.keys.List()) > 0))
 	fs = append(fs, l.checkVolumeBackups()...)
+	fs = append(fs, doctor.BackupPlans(l.backups.Status().Plans)...)
 	fs = append(fs, l.drills.Findings(app.PrincipalFromContext(ctx))...)
 	fs = append(fs, l.checkRouter(ctx), l.checkOpenPorts())
 	fs = append(fs, l.checkFloating()...)

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"os"
 	"path"
 	"slices"
 	"strings"
@@ -58,6 +59,20 @@ func (s *Store) OnBrain() string {
 		return ""
 	}
 	return s.cfg.Brain
+}
+
+// Disk says which of this machine's data is on the same disk as the location.
+func (s *Store) Disk() (disk app.BackupDisk) {
+	at := s.at.Load()
+	if at.shared {
+		return disk
+	}
+
+	disk.HasState = OnSameDisk(at.name, s.cfg.StateDir)
+	if _, err := os.Stat(s.cfg.VolumesDir); err == nil && OnSameDisk(at.name, s.cfg.VolumesDir) {
+		disk.Cell = s.cfg.Brain
+	}
+	return disk
 }
 
 // A Relocation is a change of location. All fields but NoCopy are required.

@@ -48,6 +48,8 @@ type Config struct {
 
 	Brain string // the name of this brain, which tells its local directories from those of other brains
 
+	StateDir, VolumesDir string // where this machine has the brain's state and its cell's volumes; see Store.Disk
+
 	StallTimeout time.Duration // how long a server may make no progress; 0: a minute
 
 	Disk     *diskspace.Keeper // makes room for backups in a directory; may be nil

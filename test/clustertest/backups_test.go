@@ -67,6 +67,13 @@ func testAPlanCoversLaterVolumesAndOutlastsACell(t *testing.T) {
 		return len(two) > 0 && one[0].At.Equal(two[0].At)
 	})
 
+	// The brain of this cluster has no cell, so only its state is on the disk of the backups.
+	must(0, c.PlanBackups(ctx, app.BackupScope{Cluster: true}, app.VolumeBackupPlan{Cron: "@yearly"}))(t)
+	if plans := must(c.BackupStatus(ctx))(t).Plans; !plans[0].SameDisk || plans[1].SameDisk {
+		t.Errorf("got the plans %+v", plans)
+	}
+	must(0, c.PlanBackups(ctx, app.BackupScope{Cluster: true}, app.VolumeBackupPlan{}))(t)
+
 	b.PowerOff()
 	c.Wait("the plan reports the lost volume", func() bool {
 		return strings.Contains(must(c.BackupStatus(ctx))(t).Plans[0].Error, "two.shop/data/0: cell b doesn't answer")

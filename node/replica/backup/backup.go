@@ -85,6 +85,8 @@ func Location(cfg config.BrainConfig) volumebackup.Config {
 		S3Credentials:  cfg.S3Credentials,
 		SFTPKey:        cfg.SFTPKey,
 		SFTPKnownHosts: cfg.SFTPKnownHosts,
+		StateDir:       filepath.Join(cfg.DataDir, "brain"),
+		VolumesDir:     filepath.Join(cfg.DataDir, "cell", "volumes"),
 	}
 }
 

@@ -14,6 +14,7 @@ const retention = [
   ['keep_weekly', 'Weekly'],
   ['keep_monthly', 'Monthly'],
 ];
+const sameDiskWarning = 'These backups go to the disk that has the data, so both are lost if it fails.';
 const proposedPlan = { cron: '@daily', keep: 7, keep_weekly: 4, keep_monthly: 6 };
 
 const rulesOf = (plan) => retention.filter(([key]) => plan[key] > 0);
@@ -46,6 +47,7 @@ export function Plans({ plans, project, backups }) {
                 : subjectOf(plan)
             }
             ${plan.error && html`<div class="small bad wrap">The last backup failed: ${plan.error}</div>`}
+            ${plan.same_disk && html`<div class="small warn wrap">${sameDiskWarning}</div>`}
           </td>
           <td class="nowrap" data-label="Schedule">${scheduleText(plan.cron)}</td>
           <td class="long-text" data-label="Keeps">
