@@ -57,7 +57,10 @@ func (n *Names) isInProject(c claim, project string) bool {
 // freeLabel returns a HostLabel with which a may have its default routes.
 func (n *Names) freeLabel(who app.Principal, a app.App) string {
 	project := app.ProjectOf(a.Name)
-	refused := func(c claim) bool { return c.kind == defaultHost && n.check(who, &a, c) != nil }
+	refused := func(c claim) bool {
+		// Within a project, the app web-8080 would get some of the requests for the port 8080 of web.
+		return c.kind == defaultHost && (n.check(who, &a, c) != nil || hasOther(n.defaultHosts[c.name], a.Name))
+	}
 	for range 10 { // no suffix helps against a project that is named like a port: then Claim refuses the host
 		if !hasOther(n.numbered[n.qualify(a.DefaultHost(0))], project) && !slices.ContainsFunc(n.claims(&a), refused) {
 			break

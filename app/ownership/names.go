@@ -45,6 +45,8 @@ type Names struct {
 	networks    map[string][]string
 	aliases     map[string][]string    // see IsClusterAlias
 	inNetwork   map[[2]string][]string // by network, and name or alias of an app
+
+	defaultHosts map[string][]string // the apps that have the key as a default host, by their unique names
 }
 
 // NewNames returns the names of a cluster. domain is the cluster's domain, and reserved are the full host names that no app
@@ -62,6 +64,8 @@ func NewNames(domain string, reserved []string, projects []app.Project, apps ite
 		networks:    map[string][]string{},
 		inNetwork:   map[[2]string][]string{},
 		aliases:     map[string][]string{},
+
+		defaultHosts: map[string][]string{},
 	}
 
 	for _, p := range projects {
@@ -86,6 +90,9 @@ func (n *Names) add(a *app.App) {
 			addHolder(n.aliases, c.name, project)
 		} else if c.isHost() {
 			addHolder(n.hosts, c.name, project)
+			if c.kind == defaultHost {
+				addHolder(n.defaultHosts, c.name, a.Name)
+			}
 			if base, ok := n.withoutPort(c.name, project); ok {
 				addHolder(n.numbered, base, project)
 			}

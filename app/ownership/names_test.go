@@ -121,6 +121,13 @@ func TestDefaultHostsAvoidOtherProjects(t *testing.T) {
 		}
 	}
 
+	for first, second := range map[string]string{"web port=8080": "web-8080", "web-8080": "web port=8080"} {
+		names := ownership.NewNames("apps.test", nil, nil, slices.Values([]app.App{named(first)}))
+		if got, err := names.Claim(app.AdminToken(), app.App{}, named(second)); err != nil || got.HostLabel == "" {
+			t.Errorf("%s beside %s: got the host %s, %v", second, first, got.DefaultHost(0), err)
+		}
+	}
+
 	if _, err := names.Claim(editorOfShop, named("web.shop"), named("web.shop port=2")); !errors.Is(err, app.ErrForbidden) {
 		t.Errorf("a port whose host is one of shop-2: got %v", err)
 	}

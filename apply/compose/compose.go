@@ -150,6 +150,7 @@ func LoadWith(ctx context.Context, reader *safefs.Reader, dir string, files []Fi
 	return p, err
 }
 
+// load converts files. envErr only matters to commands that create containers.
 func load(ctx context.Context, vars *resolver, files []File, services []string, o *Override) (out Project, envErr, err error) {
 	details, err := configDetails(vars, files)
 	if err != nil {
@@ -187,6 +188,7 @@ func load(ctx context.Context, vars *resolver, files []File, services []string, 
 		Disabled:        slices.Sorted(maps.Keys(project.DisabledServices)),
 	}
 	out.Variables = vars.result(r.unsetVars)
+	envErr = errors.Join(envErr, checkNames(project, out.Variables.Names))
 	out.notes = vars.notes
 	for _, f := range r.loaded.files {
 		out.Included = append(out.Included, f.Path)

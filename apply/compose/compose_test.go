@@ -228,9 +228,9 @@ func TestVolumesWithTheSameNameHereAreRefused(t *testing.T) {
 		"{a: {name: data}, b: {name: data}}":       false,
 		"{a: {}, b: {}, A: {}}":                    false,
 	} {
-		p, err := load(t, "services: {x: {image: x, volumes: ['a:/data']}, y: {image: x, volumes: ['b:/data']}}\nvolumes: "+volumes, nil)
-		if err != nil || (len(p.Unsupported) > 0) != refused {
-			t.Errorf("%s: got %q, %v", volumes, p.Unsupported, err)
+		_, err := load(t, "services: {x: {image: x, volumes: ['a:/data']}, y: {image: x, volumes: ['b:/data']}}\nvolumes: "+volumes, nil)
+		if (err != nil) != refused {
+			t.Errorf("%s: got %v", volumes, err)
 		}
 	}
 }

@@ -183,13 +183,6 @@ func (c converter) addNamedVolume(a *app.App, v types.ServiceVolumeConfig) {
 // projectVolume returns the source of a volume that all apps of the project share.
 func (c converter) projectVolume(name string, config types.VolumeConfig) string {
 	source, named := c.volumeSource(name, config)
-	for _, other := range slices.Sorted(maps.Keys(c.project.Volumes)) {
-		o := c.project.Volumes[other]
-		if same, _ := c.volumeSource(other, o); same == source && other < name && o.Name != config.Name && c.isMounted(other) {
-			c.addUnsupported("volumes %s: it would be the same as %s, because both are called %s here: rename one of them", name, other, source)
-		}
-	}
-
 	if named || bool(config.External) {
 		if c.out.ExternalVolumes == nil {
 			c.out.ExternalVolumes = map[string]string{}

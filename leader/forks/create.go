@@ -172,6 +172,9 @@ func (m *Manager) prepare(ctx context.Context, p app.Project) (o order, err erro
 	if err := fork.CheckSkipped(p, o.apps, skip); err != nil {
 		return o, err
 	}
+	if err := fork.CheckHosts(p, o.apps); err != nil {
+		return o, err
+	}
 
 	apps, _ := o.derive()
 	_, err = fork.ForScrub(p, apps, o.scrubCommands())
