@@ -115,11 +115,12 @@ func (a App) AsDeclared() App {
 	return declared
 }
 
-// WithAssignedPorts returns a copy of routes, in which each route that asks for any free port has its port from assigned.
+// WithAssignedPorts returns a copy of routes, in which each route that asks for any free port has its port from assigned, and each
+// that names no address has the one that GuardPorts has chosen there.
 func WithAssignedPorts(routes, assigned []PortRoute) []PortRoute {
 	taken := map[string]bool{}
 	for _, r := range routes {
-		taken[r.Endpoint()] = true
+		taken[r.Plain().Endpoint()] = true
 	}
 
 	var all []PortRoute
@@ -127,12 +128,12 @@ func WithAssignedPorts(routes, assigned []PortRoute) []PortRoute {
 		for _, other := range assigned {
 			isOpen := r.ExternalPort == 0 && !r.PerInstance && r.Size() == 1
 			matches := other.Port == r.Port && other.Protocol == r.Protocol && other.SNI == r.SNI && !other.PerInstance
-			if isOpen && matches && !taken[other.Endpoint()] {
+			if isOpen && matches && !taken[other.Plain().Endpoint()] {
 				r.ExternalPort = other.ExternalPort
-				taken[other.Endpoint()] = true
+				taken[other.Plain().Endpoint()] = true
 			}
 		}
-		all = append(all, r)
+		all = append(all, r.keptLocal(assigned))
 	}
 	return all
 }

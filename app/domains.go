@@ -8,7 +8,7 @@ import (
 
 // DefaultRoutes returns the routes of an app that defines no routes: first a route for the primary port, then a route
 // for each port of the app or its instances. If a port is published only on loopback, the route is limited to loopback
-// clients too. The caller may modify the result.
+// clients too. The standard port of a database gets no route, so the result may be empty. The caller may modify it.
 func (s *Status) DefaultRoutes() []Route {
 	ports := slices.Clone(s.App.Ports)
 	for i := range s.Instances {
@@ -21,6 +21,10 @@ func (s *Status) DefaultRoutes() []Route {
 
 	routes := make([]Route, 0, 1+len(ports))
 	for _, port := range append([]int{0}, ports...) {
+		if isDatabasePort(cmp.Or(port, cmp.Or(ports...))) {
+			continue
+		}
+
 		r := Route{Host: s.App.DefaultHost(port), Port: port}
 		if s.App.isLoopbackOnly(port, cmp.Or(ports...)) {
 			r.Options = LoopbackClients()
@@ -35,14 +39,14 @@ func LoopbackClients() *RouteOptions {
 	return &RouteOptions{AllowedIPs: []string{"127.0.0.0/8", "::1"}}
 }
 
-// isLoopbackOnly reports whether a port has TCP routes, and all of them are at loopback addresses. 0 is the primary port.
+// isLoopbackOnly reports whether a port has TCP routes, and the user has put all of them at loopback addresses. 0 is the primary port.
 func (r Routing) isLoopbackOnly(port, primary int) bool {
 	found := false
 	for _, p := range r.PortRoutes {
 		if p.Protocol != TCP || cmp.Or(p.Port, primary) != cmp.Or(port, primary) {
 			continue
 		}
-		if !p.Address.IsLoopback() {
+		if !p.Plain().Address.IsLoopback() {
 			return false
 		}
 		found = true

@@ -261,6 +261,9 @@ func (p Project) CheckNewAccess(before, after App) error {
 	had := before.permissionsNeeded()
 	uses := after.permissionsNeeded()
 	for _, r := range before.PortRoutes {
+		if !r.Address.IsValid() {
+			had[r.madeLocal().use()] = PermissionPorts
+		}
 		r.ExternalPort = 0 // a new route without a port keeps the old port
 		had[r.use()] = PermissionPorts
 	}

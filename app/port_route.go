@@ -54,8 +54,15 @@ type PortRoute struct {
 	Passthrough bool `json:"passthrough,omitempty"`
 
 	// Address limits the route to a single address of the routers' machines, such as 127.0.0.1. Routers without that
-	// address don't open the port. The zero value means all addresses.
+	// address don't open the port. The zero value means all addresses, but see LocalByDefault.
 	Address netip.Addr `json:"address,omitzero"`
+
+	// AllAddresses stands for the address 0.0.0.0: the user has asked to open the port to the network, whatever is behind it.
+	AllAddresses bool `json:"all_addresses,omitempty"`
+
+	// LocalByDefault means that the user has named no address, and that Lattice has chosen 127.0.0.1. It does so for a new port of a
+	// database, and for a port that would begin to bypass the password or the allow list of a route.
+	LocalByDefault bool `json:"local_by_default,omitempty"`
 
 	// SNI selects TLS connections by the server name that the client
 	// requests, in lower case; "*.x.y" matches all names below x.y. Routes
@@ -72,7 +79,7 @@ type PortRoute struct {
 }
 
 // NoSuchAddress is the problem of a route whose address no router's machine has.
-const NoSuchAddress = "no router's machine has this address: use another one, or none for all addresses"
+const NoSuchAddress = "no router's machine has this address: use another one, or 0.0.0.0 for all addresses"
 
 // A PortAddress is the public address of a PortRoute.
 type PortAddress struct {
@@ -131,6 +138,8 @@ func ParsePortRoute(protocol Transport, text string) (PortRoute, error) {
 			r.PerInstance = true
 		case option == "passthrough":
 			r.Passthrough = true
+		case option == "local-by-default":
+			r.LocalByDefault = true
 		case key == "sni" && value != "":
 			r.SNI = strings.ToLower(value)
 		case key == "idle-timeout":
@@ -184,7 +193,10 @@ func (r PortRoute) withDefaults() PortRoute {
 	r.Address = r.Address.Unmap()
 	if r.Address.IsValid() && r.Address.IsUnspecified() {
 		r.Address = netip.Addr{}
+		r.AllAddresses = true
 	}
+	r.AllAddresses = r.AllAddresses && !r.Address.IsValid()
+	r.LocalByDefault = r.LocalByDefault && r.Address.IsLoopback()
 	return r
 }
 
@@ -205,6 +217,9 @@ func (r PortRoute) Options() []string {
 	}
 	if r.Passthrough {
 		all = append(all, "passthrough")
+	}
+	if r.LocalByDefault {
+		all = append(all, "local-by-default")
 	}
 	return all
 }
@@ -241,6 +256,9 @@ func (r PortRoute) protocolSuffix() string {
 // a UDP route.
 func (r PortRoute) String() string {
 	text := r.external()
+	if r.AllAddresses {
+		text = "0.0.0.0:" + text
+	}
 	if r.Port != 0 {
 		text += ":" + portSpanText(r.Port, r.LastPort)
 	}

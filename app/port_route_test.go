@@ -36,7 +36,7 @@ func TestParsePortRoute(t *testing.T) {
 	}
 
 	for text, want := range map[string]string{
-		"53": "53:53/udp", "0.0.0.0:53:5353,idle-timeout=1m": "53:5353/udp,idle-timeout=1m0s", "auto:53": "auto:53/udp",
+		"53": "53:53/udp", "0.0.0.0:53:5353,idle-timeout=1m": "0.0.0.0:53:5353/udp,idle-timeout=1m0s", "auto:53": "auto:53/udp",
 	} {
 		if got, err := app.ParsePortRoute(app.UDP, text); err != nil || got.String() != want {
 			t.Errorf("%s: got %s, %v, want %s", text, got, err, want)

@@ -83,13 +83,10 @@ func (r Routers) URL(a *App, route Route) string {
 func (r Routers) PrimaryURL(a *App) string { return r.URL(a, a.PrimaryRoute(r.Domain)) }
 
 // URLs returns a URL for each route of an app, with the primary URL first. It leaves out the second default route of the primary port,
-// which reaches the same port, and the default routes of a database with a published port. The result is never nil.
+// which reaches the same port. The result is never nil.
 func (r Routers) URLs(s *Status) []string {
 	defaults := s.DefaultRoutes()
-	isPublishedDatabase := len(s.App.PortRoutes) > 0 && reachOnlyDatabases(defaults)
-	if isPublishedDatabase && s.App.HasDefaultRoutes() {
-		return []string{}
-	}
+	hasSecond := len(defaults) > 1 && defaults[0].Port == 0
 
 	routes := s.App.Routes
 	if s.App.HasDefaultRoutes() {
@@ -100,22 +97,12 @@ func (r Routers) URLs(s *Status) []string {
 
 	urls := []string{}
 	for _, route := range routes {
-		isSecond := len(urls) > 0 && len(defaults) > 1 && r.Host(route.Host) == r.Host(defaults[1].Host)
+		isSecond := len(urls) > 0 && hasSecond && r.Host(route.Host) == r.Host(defaults[1].Host)
 		if url := r.URL(&s.App, route); !isSecond && !slices.Contains(urls, url) {
 			urls = append(urls, url)
 		}
 	}
 	return urls
-}
-
-// nonHTTPDatabasePorts are the standard ports of SQL Server, Oracle, MySQL, PostgreSQL, Redis, Memcached, MongoDB and MySQL's X Protocol.
-var nonHTTPDatabasePorts = []int{1433, 1521, 3306, 5432, 6379, 11211, 27017, 33060}
-
-// reachOnlyDatabases reports whether an app with these default routes has ports, and no browser can use any of them.
-func reachOnlyDatabases(defaults []Route) bool {
-	byPort := defaults[1:]
-	mayServeHTTP := func(r Route) bool { return !slices.Contains(nonHTTPDatabasePorts, r.Port) }
-	return len(byPort) > 0 && !slices.ContainsFunc(byPort, mayServeHTTP)
 }
 
 // PrimaryRoute returns the route of a's primary URL. That is the route of its default host if all others are wildcards.

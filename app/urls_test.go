@@ -79,10 +79,10 @@ func TestURLsOfPublishedDatabases(t *testing.T) {
 		{"PostgreSQL", published, []int{5432}, 0},
 		{"MySQL", published, []int{3306, 33060}, 0},
 		{"a web server", published, []int{8080}, 1},
-		{"a database with a console", published, []int{8080, 6379}, 2},
+		{"a database with a console", published, []int{8080, 6379}, 1},
 		{"unknown ports", published, nil, 1},
 		{"a route that the user has asked for", withHost, []int{5432}, 1},
-		{"no published port", app.Routing{}, []int{5432}, 1},
+		{"no published port", app.Routing{}, []int{5432}, 0},
 	} {
 		s := app.Status{App: app.App{Name: "db", Routing: c.routing}}
 		s.App.Ports = c.ports

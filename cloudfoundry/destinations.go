@@ -31,6 +31,9 @@ func (s *Server) withRoute(a app.App, r routeRecord, d *destination) app.Routing
 		if d != nil {
 			route.ExternalPort = r.Port
 			route.Port = cmp.Or(d.port, route.Port)
+
+			// A TCP route is how cf asks for a port on the network. It can't name an address.
+			route.AllAddresses = !route.Address.IsValid()
 			routing.PortRoutes = append(routing.PortRoutes, route)
 		}
 	default:

@@ -103,6 +103,7 @@ func (s *Server) setRoutes(a *app.App, wanted lrpRoutes) {
 		route, _ := first(before.PortRoutes, "Route", func(r app.PortRoute) bool { return r.Protocol == app.TCP && r.ExternalPort == p.External })
 		route.ExternalPort = p.External
 		route.Port = p.Container
+		route.AllAddresses = !route.Address.IsValid()
 		a.PortRoutes = append(a.PortRoutes, route)
 	}
 	a.NoRoutes = len(a.Routes) == 0

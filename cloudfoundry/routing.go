@@ -53,7 +53,7 @@ func httpRoutes(a app.App) []app.Route {
 	if len(a.Routes) > 0 || a.NoRoutes {
 		return slices.Clone(a.Routes)
 	}
-	return (&app.Status{App: a}).DefaultRoutes()[:1]
+	return slices.DeleteFunc((&app.Status{App: a}).DefaultRoutes(), func(r app.Route) bool { return r.Port != 0 })
 }
 
 // routesOf returns the routes of apps.

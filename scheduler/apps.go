@@ -50,6 +50,7 @@ func (s *Scheduler) newApp(ctx context.Context, a app.App) (app.App, app.StoreCh
 	}
 	a.SecretVersions, a.MemoryMB = s.currentSecrets(&a), s.memoryLimit(&a)
 
+	a = a.WithoutDatabaseURL(app.App{})
 	a, err := s.withExternalPorts(s.withGlobalInstances(app.App{}, a), app.App{})
 	if err != nil {
 		return a, app.StoreChange{}, err

@@ -103,8 +103,9 @@ func choosePorts(a app.App, taken func(app.PortRoute) string, from portRange) ([
 			}
 
 			unused := func(port int) bool { return !slices.ContainsFunc(had, at(port).ConflictsWith) && free(port) }
+			isKept := func(h app.PortRoute) bool { return h.Plain() == at(h.ExternalPort).Plain() && free(h.ExternalPort) }
 			port := 0
-			if i := slices.IndexFunc(had, func(h app.PortRoute) bool { return h == at(h.ExternalPort) && free(h.ExternalPort) }); i >= 0 {
+			if i := slices.IndexFunc(had, isKept); i >= 0 {
 				port = had[i].ExternalPort
 			} else if port = (portRange{max(among.first, next[n]), among.last}).firstFree(unused); port != 0 {
 				next[n] = port
@@ -152,7 +153,7 @@ func (r portRange) firstFree(ok func(port int) bool) int {
 	return 0
 }
 
-// withExternalPorts returns a with external ports for all TCP and UDP routes, and with RouterPorts. was is the app
+// withExternalPorts returns a with external ports and safe addresses for all TCP and UDP routes, and with RouterPorts. was is the app
 // before the change. The caller holds s.writeMu.
 func (s *Scheduler) withExternalPorts(a, was app.App) (app.App, error) {
 	a.RouterPorts = nil
@@ -161,6 +162,7 @@ func (s *Scheduler) withExternalPorts(a, was app.App) (app.App, error) {
 		return a, nil
 	}
 
+	a = a.GuardPorts(was)
 	uses := s.portUses(a.Name, was)
 	taken := uses.taken
 	from := portRange{s.cfg.FirstTCPPort, s.cfg.LastTCPPort}

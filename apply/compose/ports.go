@@ -18,10 +18,16 @@ const minRange = 17
 // publish gives a the ports that the service publishes.
 func (c converter) publish(a *app.App) {
 	var routes []app.PortRoute
-	seen := map[app.PortRoute]bool{}
+	seen := map[app.PortRoute]int{}
 	for _, p := range c.service.Ports {
-		if r, ok := c.portRoute(p); ok && !seen[r] {
-			seen[r] = true
+		r, ok := c.portRoute(p)
+		switch i, isKnown := seen[r.Plain()]; {
+		case !ok:
+		case isKnown:
+			// An override file adds to the ports, so one can be there with and without 0.0.0.0.
+			routes[i].AllAddresses = routes[i].AllAddresses || r.AllAddresses
+		default:
+			seen[r.Plain()] = len(routes)
 			routes = append(routes, r)
 		}
 	}

@@ -32,6 +32,12 @@ func TestTemplates(t *testing.T) {
 				t.Errorf("%s pins no major version of this engine", a.Image)
 			}
 
+			for _, repository := range template.Repositories {
+				if !(app.App{Spec: app.Spec{Image: repository}}).RunsDatabase() {
+					t.Errorf("the image %s would get a URL and open ports", repository)
+				}
+			}
+
 			shell := (&Server{App: a, Template: template}).Shell()
 			arguments := strings.Join(slices.Concat(a.Command, a.Args, a.PreSnapshot[0].Command, shell.Command), " ") + a.Readiness.CommandLine()
 			for name, value := range variables {

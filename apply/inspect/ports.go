@@ -77,6 +77,9 @@ func ReportPorts(ctx context.Context, e *apply.Env, a app.App) {
 			e.Progress.Info("note: %s: %s", a.Name, r.Warning)
 		}
 	}
+	for _, note := range s.App.LocalPortNotes() {
+		e.Progress.Info("note: %s", note)
+	}
 	WarnOfClientAddresses(e, s)
 }
 

@@ -22,7 +22,7 @@ func (p *transcript) Info(format string, args ...any) { fmt.Fprintf(p, format+"\
 func TestReportsOfFilesAndPorts(t *testing.T) {
 	dir := writeFiles(t, map[string]string{
 		"compose.yaml":          "services: {db: {image: mysql}}",
-		"compose.override.yaml": `services: {db: {ports: ["3306:3306", "127.0.0.1:33060:33060"]}}`,
+		"compose.override.yaml": `services: {db: {ports: ["0.0.0.0:3306:3306", "3307:3306", "127.0.0.1:33060:33060"]}}`,
 		"built.yaml":            "services: {web: {build: .}}",
 		"profile.yaml":          "services: {db: {image: mysql}, web: {build: ., profiles: [web]}}",
 		"other.yaml":            "services: {web: {build: {dockerfile: Dockerfile.dev}}}",

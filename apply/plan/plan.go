@@ -131,6 +131,10 @@ func New(f *source.Files, layout directories.Layout, state apply.State, o Option
 		}
 	}
 
+	if err := checkHostsInForks(f, state); err != nil {
+		return nil, apply.Fail(apply.BadInput, err)
+	}
+
 	var problems []string
 	for _, spec := range f.Specs {
 		var err error
@@ -272,6 +276,7 @@ func (d *Deployment) resolve(spec manifest.Spec, have app.App, state apply.State
 	}
 
 	spec.App = source.WithRouteOptions(d.fitToCluster(spec.App, have, state), have, spec.RouteOptions)
+	spec.App = spec.App.WithoutDatabaseURL(have.AsDeclared())
 	if err := resolveUnset(&spec.App, spec.UnsetEnv, have, d.Files.Source.Env); err != nil {
 		return app.App{}, err
 	}
@@ -286,7 +291,7 @@ func (d *Deployment) resolve(spec manifest.Spec, have app.App, state apply.State
 	if note := keepFollowed(&a, have, project, state.Images[api.TagName{Project: project.Name, Name: a.Image}]); note != "" {
 		d.Notes = append(d.Notes, note)
 	}
-	return d.keepProtections(a, have, state.Apps), checkMerged(spec.App, have, a)
+	return d.keepProtections(a, have, state.Apps).GuardPorts(have), checkMerged(spec.App, have, a)
 }
 
 // fitToCluster returns a copy of an app from the files with the image, volumes and ports that it gets in this cluster.
@@ -388,6 +393,23 @@ func (d *Deployment) adapt(p app.Project, a app.App) app.App {
 	a, leftOut := fork.Adapt(p, a)
 	d.LeftOut = append(d.LeftOut, leftOut...)
 	return a
+}
+
+// checkHostsInForks is fork.CheckHosts for the apps of the files that go to forks.
+func checkHostsInForks(f *source.Files, state apply.State) error {
+	byFork := map[string][]app.App{}
+	for _, spec := range f.Specs {
+		if p := state.Project(app.ProjectOf(spec.App.Name)); p.Fork != nil {
+			byFork[p.Name] = append(byFork[p.Name], spec.App)
+		}
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(byFork)) {
+		if err := fork.CheckHosts(state.Project(name), byFork[name]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // StartsNewVersion reports whether a step creates an app or replaces its containers.

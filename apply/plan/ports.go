@@ -52,7 +52,7 @@ func (d *Deployment) fitPorts(a *app.App, have app.App, state apply.State) {
 			reasonToStayClosed := d.reasonToStayClosed(r, have)
 			err := cmp.Or(refusal, reasonToStayClosed)
 			isFork := state.Project(app.ProjectOf(a.Name)).Fork != nil // no permission would help
-			if err != nil && r.ExternalPort == 0 && !slices.Contains(have.PortRoutes, r) && !isFork {
+			if err != nil && r.ExternalPort == 0 && !hasPort(have, r) && !isFork {
 				note("port %d is not published, because %v", r.Port, err)
 				parts = nil
 			}
@@ -85,29 +85,27 @@ func (d *Deployment) fitPorts(a *app.App, have app.App, state apply.State) {
 // reasonToStayClosed returns why a deploy doesn't begin to publish a port that the app has already, or nil. have is the app so far.
 func (d *Deployment) reasonToStayClosed(r app.PortRoute, have app.App) error {
 	isPublished := slices.ContainsFunc(have.PortRoutes, func(o app.PortRoute) bool { return o.Port == r.Port && o.Protocol == r.Protocol })
-	if isPublished || !slices.Contains(have.Ports, r.Port) {
+	if isPublished || !slices.Contains(have.Ports, r.Port) || !d.Files.IsStored() {
 		return nil
 	}
+	return errors.New("the last deploy left it closed, and a change of variables doesn't open it: deploy the files again")
+}
 
-	have.PortRoutes = []app.PortRoute{r}
-	switch {
-	case d.Files.IsStored():
-		return errors.New("the last deploy left it closed, and a change of variables doesn't open it: deploy the files again")
-	case have.HasBypass():
-		return errors.New("that would bypass the password or the allow list of its route: name a port of the routers to publish it anyway")
-	}
-	return nil
+// hasPort reports whether a has the route that a file describes as r.
+func hasPort(a app.App, r app.PortRoute) bool {
+	return slices.ContainsFunc(a.PortRoutes, func(own app.PortRoute) bool { return own.Plain() == r.Plain() })
 }
 
 // passthroughRefusal returns why a service can't have a port of the HTTP router to itself, or nil.
 func passthroughRefusal(s apply.State, name string, r app.PortRoute, have app.App) error {
-	if slices.ContainsFunc(have.PortRoutes, func(h app.PortRoute) bool { return h.Passthrough && h.Endpoint() == r.Endpoint() }) {
+	hasIt := func(h app.PortRoute) bool { return h.Passthrough && h.Plain().Endpoint() == r.Endpoint() }
+	if slices.ContainsFunc(have.PortRoutes, hasIt) {
 		return nil
 	}
 
 	for _, other := range s.Apps {
 		// Earlier versions let services share these ports, and they must still be able to change.
-		if other.App.Name != name && !other.PortsClosed && slices.Contains(have.PortRoutes, r) &&
+		if other.App.Name != name && !other.PortsClosed && hasPort(have, r) &&
 			slices.ContainsFunc(other.App.PortRoutes, r.ConflictsWith) {
 			return fmt.Errorf("%s has it, too", other.App.Name)
 		}

@@ -82,10 +82,9 @@ func TestClosedPortStaysClosed(t *testing.T) {
 		onlyVariables bool
 		note          string
 	}{
-		"a deploy opens it":              {},
-		"a change of variables doesn't":  {onlyVariables: true, note: "the last deploy left it closed"},
-		"nor a deploy beside a password": {had: app.Routing{Routes: password}, note: "would bypass the password"},
-		"an open port stays open":        {had: app.Routing{Routes: password, PortRoutes: []app.PortRoute{published}}, onlyVariables: true},
+		"a deploy opens it":             {},
+		"a change of variables doesn't": {onlyVariables: true, note: "the last deploy left it closed"},
+		"an open port stays open":       {had: app.Routing{Routes: password, PortRoutes: []app.PortRoute{published}}, onlyVariables: true},
 	} {
 		spec := app.Spec{Compose: true, Image: "x", Ports: []int{80}}
 		a := app.App{Name: "web.shop", Spec: spec, Routing: app.Routing{PortRoutes: []app.PortRoute{published}}}

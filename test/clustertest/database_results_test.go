@@ -58,7 +58,8 @@ func (c *databaseCluster) addClient() (getenv func(string) string) {
 
 func (c *databaseCluster) createClient() {
 	spec := app.Spec{Image: oldImage, Command: []string{"web"}}
-	must(c.CreateApp(c.t.Context(), app.App{Name: "web.shop", Spec: spec, Scale: app.Scale{Instances: 1}}))(c.t)
+	routing := app.Routing{Routes: []app.Route{{Host: "web-shop"}}}
+	must(c.CreateApp(c.t.Context(), app.App{Name: "web.shop", Spec: spec, Scale: app.Scale{Instances: 1}, Routing: routing}))(c.t)
 	c.WaitRunning("web.shop", 1)
 }
 

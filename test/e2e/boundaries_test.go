@@ -30,7 +30,7 @@ func TestContainersAreNotTheirMachines(t *testing.T) {
 
 	h.bring("box:1", boxImage(t))
 	h.ltc("create", "lan", "lattice/hello", "-R", "lan.example.com",
-		"--route-option", "lan.example.com:allow=10.99.0.0/24", "--tcp-route", "5000")
+		"--route-option", "lan.example.com:allow=10.99.0.0/24", "--tcp-route", "0.0.0.0:5000")
 	for _, zone := range []string{"z1", "z2"} {
 		probe := zone + ".shop"
 		h.ltc("create", probe, "cluster/box:1", "-m", "32", "--no-routes", "--no-monitor", "--zone", zone, "--", "sleep", "1d")

@@ -62,7 +62,7 @@ func (h *host) forksReachNobody(outside *host, running *proc) {
 			`+text)
 	}
 
-	sh(`ltc create db.erp cluster/postgres -m 0 -e POSTGRES_PASSWORD=pw --no-routes -T 5432 -- docker-entrypoint.sh --wal_level=logical
+	sh(`ltc create db.erp cluster/postgres -m 0 -e POSTGRES_PASSWORD=pw -T 0.0.0.0:5432 -- docker-entrypoint.sh --wal_level=logical
 		ltc compose up -d --wait
 		sql erp 'CREATE TABLE orders AS SELECT 1 AS n; CREATE PUBLICATION orders FOR ALL TABLES'
 		sql crm 'CREATE TABLE orders (n int)'

@@ -27,7 +27,7 @@ func TestTCPRoute(t *testing.T) {
 	c1.waitReady(c1.start("cell", "--join", h.addr, "--token", strings.TrimSpace(h.ltc("token"))))
 	h.ltc("registry", "add", "10.99.0.1:5000", "--plain-http")
 
-	h.ltc("create", "redis", "10.99.0.1:5000/redis:7", "--no-routes", "-T", "6379", "-m", "128M")
+	h.ltc("create", "redis", "10.99.0.1:5000/redis:7", "--no-routes", "-T", "0.0.0.0:6379", "-m", "128M")
 	if got := perCell(h.status("redis")); got["c1"] != 1 {
 		t.Errorf("instances by cell: %v, want one on c1", got)
 	}
@@ -37,7 +37,7 @@ func TestTCPRoute(t *testing.T) {
 	if got := h.redis("6379", "get", "colour"); got != "blue" {
 		t.Errorf("get: %s", got)
 	}
-	code, _, errs := h.lattice("create", "other", "10.99.0.1:5000/redis:7", "-T", "6379")
+	code, _, errs := h.lattice("create", "other", "10.99.0.1:5000/redis:7", "-T", "0.0.0.0:6379")
 	if code == 0 || !strings.Contains(errs, `port 6379 is used by a TCP route of app "redis"`) {
 		t.Errorf("the same port again: exit code %d\n%s", code, errs)
 	}

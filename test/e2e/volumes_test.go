@@ -56,7 +56,7 @@ func TestVolumes(t *testing.T) {
 	}
 	h.ltc("registry", "add", "10.99.0.1:5000", "--plain-http")
 
-	h.ltc("create", "redis", "10.99.0.1:5000/redis:7", "--no-routes", "-T", "6379", "-v", "data:/data")
+	h.ltc("create", "redis", "10.99.0.1:5000/redis:7", "--no-routes", "-T", "0.0.0.0:6379", "-v", "data:/data")
 	eventually(t, time.Minute, "it answers", func() string {
 		if got := h.redis("6379", "set", "colour", "blue"); got != "OK" {
 			return got
@@ -195,7 +195,7 @@ func TestVolumes(t *testing.T) {
 			t.Errorf("got %+v, want an orphan", v)
 		}
 
-		h.ltc("create", "redis", "10.99.0.1:5000/redis:7", "--no-routes", "-T", "6379", "-v", "data:/data")
+		h.ltc("create", "redis", "10.99.0.1:5000/redis:7", "--no-routes", "-T", "0.0.0.0:6379", "-v", "data:/data")
 		kept("the app was removed and created again")
 		h.ltc("remove", "redis", "--volumes")
 
@@ -245,7 +245,7 @@ volumes: {data: {}}
 	})
 
 	t.Run("declared by the image", func(t *testing.T) {
-		h.ltc("create", "cache", "10.99.0.1:5000/redis:7", "--no-routes", "-T", "6380:6379")
+		h.ltc("create", "cache", "10.99.0.1:5000/redis:7", "--no-routes", "-T", "0.0.0.0:6380:6379")
 		h.redis("6380", "set", "colour", "green")
 		get := func(after, want string) {
 			t.Helper()

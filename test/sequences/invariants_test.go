@@ -119,6 +119,9 @@ func (r *run) check() error {
 		if r.trespass(protection) == http.StatusOK {
 			return violated(protectionLost, "the route has lost its %s, and is open", protection)
 		}
+		if a := r.status().App; a.HasBypass() {
+			return violated(protectionLost, "the ports %v bypass the %s", a.PortRoutes, protection)
+		}
 	}
 	return r.checkSettings()
 }

@@ -6,7 +6,7 @@ services:
     image: ${IMAGE}
     command: sh -c 'test ! -e /data/lock || { echo stale lock; exit 1; }; exec serve 5432 rows'
     restart: unless-stopped
-    ports: ["${PORT1}:5432"]
+    ports: ["0.0.0.0:${PORT1}:5432"]
     volumes: [data:/data]
 volumes: {data: }
 END

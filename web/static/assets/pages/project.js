@@ -129,6 +129,15 @@ function Services({ apps }) {
   </div>`;
 }
 
+/** @param {Props<{ route: API.PortRoute }>} props */
+function Port({ route }) {
+  const hint = route.local_by_default ? 'To open it to the network, publish it at 0.0.0.0.' : undefined;
+  return html`<div>
+    port ${route.external}/${route.protocol ?? 'tcp'}
+    ${route.address && html`<span class="muted" title=${hint}> at ${route.address} only</span>`}
+  </div>`;
+}
+
 /** @param {Props<{ a: StoredApp }>} props */
 function Service({ a, needs }) {
   const { spec } = a,
@@ -140,7 +149,7 @@ function Service({ a, needs }) {
     </td>
     <td class="nowrap">
       ${spec.urls.map((url) => html`<div><${Link} url=${url} /></div>`)}
-      ${ports.map((r) => html`<div>port ${r.external}/${r.protocol ?? 'tcp'}</div>`)}
+      ${ports.map((r) => html`<${Port} route=${r} />`)}
       ${!spec.urls.length && !ports.length && html`<span class="muted">private</span>`}
     </td>
     ${
