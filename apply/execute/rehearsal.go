@@ -85,7 +85,6 @@ func (e *Executor) OpenRehearsal(ctx context.Context, project string, release in
 	}
 
 	request := app.ForkRequest{Name: rehearsalName(project, release), Purpose: app.ForkRehearsal}
-	request.TTL = new(app.Duration(app.FailedForkTTL))
 	f, err := e.Brain.CreateFork(ctx, project, request)
 	if err != nil {
 		return Rehearsal{}, err
@@ -116,9 +115,11 @@ func (e *Executor) CloseRehearsal(ctx context.Context, name string) error {
 
 // needsRehearsal reports whether d has something to rehearse in a project.
 func needsRehearsal(e *apply.Env, d *plan.Deployment, project string) bool {
+	// No plan shows a new migration in a mounted directory, and a local deploy is how users run that.
+	looksForFiles := e.Rehearse != nil || !d.Files.Source.IsOnBrain()
 	return e.Rehearses(project, d.State) && slices.ContainsFunc(d.Steps, func(s plan.Step) bool {
 		s.Forced = false
-		mayHaveNewFiles := e.Rehearse != nil && s.OneShot && s.Want.HasGrants() // no plan shows a new migration in a mounted directory
+		mayHaveNewFiles := looksForFiles && s.OneShot && s.Want.HasGrants()
 		return app.ProjectOf(s.App) == project && (plan.StartsNewVersion(s) || mayHaveNewFiles)
 	})
 }

@@ -4,6 +4,9 @@ import (
 	"testing"
 
 	"lattice/app"
+	"lattice/apply"
+	"lattice/apply/plan"
+	"lattice/apply/source"
 )
 
 func TestWhichForksARehearsalReplaces(t *testing.T) {
@@ -23,6 +26,31 @@ func TestWhichForksARehearsalReplaces(t *testing.T) {
 		f := app.ForkStatus{Name: c.name, Fork: app.Fork{Parent: c.parent, Purpose: c.purpose}}
 		if isReplacedBy(f, "shop", 3, releases) != c.byRelease || isReplacedBy(f, "shop", 0, releases) != c.byUpdate {
 			t.Errorf("want %+v", c)
+		}
+	}
+}
+
+func TestAMountedMigrationIsRehearsed(t *testing.T) {
+	migration := app.App{Name: "migrate.shop", Spec: app.Spec{Image: "shop", Volumes: []app.Volume{{Grant: app.Grant{Dir: "/srv/shop"}}}}}
+	for _, c := range []struct {
+		repository             string
+		isOn, isOneShot, wants bool
+	}{
+		{"", true, true, true},
+		{"", true, false, false},
+		{"", false, true, false},
+		{"shop/shop", true, true, false},
+	} {
+		d := &plan.Deployment{
+			Files: &source.Files{Source: source.Source{Repository: c.repository}},
+			Steps: []plan.Step{{App: migration.Name, Action: plan.Keep, Want: migration, OneShot: c.isOneShot}},
+			State: apply.State{
+				Apps:     []app.Status{{App: migration}},
+				Projects: []app.Project{{Name: "shop", Forks: app.ForkSettings{Rehearse: c.isOn}}},
+			},
+		}
+		if got := needsRehearsal(&apply.Env{}, d, "shop"); got != c.wants {
+			t.Errorf("%+v: got %v", c, got)
 		}
 	}
 }
