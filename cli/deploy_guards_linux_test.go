@@ -57,7 +57,8 @@ func TestDeploysStopRatherThanGuess(t *testing.T) {
 	u.says(in("workspace")+"ltc deploy --project shop; cd ../stale; ltc deploy --project shop --force", "exit 0")
 
 	t.Log("a new project with a name that is taken")
-	r := app.DeployRequest{Project: "shop", NewProject: true, Files: map[string]string{"compose.yaml": "services: {web: {image: cluster/shop/web}}"}}
+	files := map[string]string{"compose.yaml": "services: {web: {image: cluster/shop/web}}"}
+	r := app.DeployRequest{Project: "shop", NewProject: true, Files: files}
 	if _, err := c.StartDeploy(t.Context(), r); !errors.Is(err, app.ErrConflict) {
 		t.Errorf("got %v, want a conflict", err)
 	}

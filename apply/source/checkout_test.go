@@ -31,7 +31,8 @@ func TestRepositoryName(t *testing.T) {
 
 func TestCheckoutOf(t *testing.T) {
 	needs.Programs(t, "git")
-	const setUp = `export GIT_COMMITTER_DATE="1700000000 +0100"; git init -q origin; cd origin; git config user.name Ann; git config user.email ann@example.com
+	const setUp = `export GIT_COMMITTER_DATE="1700000000 +0100"
+		git init -q origin; cd origin; git config user.name Ann; git config user.email ann@example.com
 		mkdir web; echo 1 >web/page; echo 1 >notes; git add .; git commit -qm Start
 		git commit -q --allow-empty -m 'Add a cart' -m 'More about it.'; git rev-parse HEAD`
 	const trap = `echo '* filter=trap' >.gitattributes; git config filter.trap.clean "touch $PWD/../trapped; cat"

@@ -20,8 +20,10 @@ func deployedAs(trigger app.ReleaseTrigger, sets ...string) (d Deployed) {
 		a.Image = "x"
 		a.ApplySet = name
 		d.Apps = append(d.Apps, app.Status{App: a})
-		checkout := app.Checkout{Commit: "b", CommitTime: 20, Origin: name}
-		d.Releases = append(d.Releases, app.Release{Project: project, Name: name, Trigger: trigger, State: app.ReleaseSucceeded, Checkout: checkout})
+
+		release := app.Release{Project: project, Name: name, Trigger: trigger, State: app.ReleaseSucceeded}
+		release.Checkout = app.Checkout{Commit: "b", CommitTime: 20, Origin: name}
+		d.Releases = append(d.Releases, release)
 	}
 	return d
 }

@@ -10,7 +10,8 @@ import (
 
 func TestCheckoutsThatAreBehind(t *testing.T) {
 	needs.Programs(t, "git")
-	const setUp = `commit() { echo $1 >file; git add .; GIT_COMMITTER_DATE="170000000$1 +0000" git -c user.name=a -c user.email=a@b commit -qm $1; }
+	const setUp = `commit() { echo $1 >file; git add .
+			GIT_COMMITTER_DATE="170000000$1 +0000" git -c user.name=a -c user.email=a@b commit -qm $1; }
 		clone() { git clone -q $2 file://$PWD ../$1; }
 		git init -q origin; cd origin
 		commit 1; commit 2; clone stale; clone stale-shallow '--depth 1'; clone diverged

@@ -147,7 +147,8 @@ func TestARepositoryIsOneProjectUnlessItIsHome(t *testing.T) {
 
 func TestFilesOnTheCommandLineNeedNoConsent(t *testing.T) {
 	t.Chdir(filepath.Join(projectAmongFiles(t, "", ""), "shop"))
-	if err := confirmUploads(t, Source{ComposeFiles: []string{"compose.yaml", "../base.yaml"}, EnvFiles: []string{"../key"}}, false); err != nil {
+	src := Source{ComposeFiles: []string{"compose.yaml", "../base.yaml"}, EnvFiles: []string{"../key"}}
+	if err := confirmUploads(t, src, false); err != nil {
 		t.Error(err)
 	}
 }
