@@ -43,6 +43,9 @@ func FilesWith(
 	if err := e.Brain.CheckProtocol(ctx); err != nil {
 		return nil, err
 	}
+	if err := f.CheckHasApp(state); err != nil {
+		return nil, err
+	}
 	if !o.Preview {
 		if err := directories.EndHelpers(ctx, e, f, &state); err != nil {
 			return nil, err
