@@ -46,6 +46,7 @@ before it gets keys and URLs that still have production's values. The exit code 
 	cmd.Flags().SetInterspersed(false)
 	cmd.Flags().StringVarP(&d.app, "app", "a", "", "give the command the variables of the app `NAME` (default: the one with your code)")
 	cmd.Flags().BoolVarP(&d.yes, "yes", "y", false, "don't ask before the command gets production's keys or another editor's values")
+	d.files.registerAllowUpload(cmd.Flags())
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, command []string) error {
 		d.brain = c
 		d.command = command
@@ -66,6 +67,7 @@ type devCmd struct {
 	brain *client.Client
 	app   string
 	yes   bool
+	files fileFlags
 
 	command []string // to run on this machine; empty: the directory is watched
 
@@ -265,7 +267,7 @@ func (d *devCmd) load(ctx context.Context, st *cmdutil.Streams) (*source.Files, 
 		return nil, err
 	}
 
-	files := fileFlags{Source: source.Source{Dir: d.dir, AsCompose: true}, brain: d.brain}
+	files := fileFlags{Source: source.Source{Dir: d.dir, AsCompose: true, Consent: d.files.Consent}, brain: d.brain}
 	if slices.ContainsFunc(apps, func(s app.Status) bool { return s.App.ApplySet == d.name }) { // it shares the project with others
 		files.Set = d.name
 	}
