@@ -44,9 +44,9 @@ var everydayOptions = map[string]string{
 	"image build":    "file build-arg target secret builder no-cache platform memory-mb",
 	"volume restore": "at as lost undo project",
 	"volume set":     "snapshots snapshot-every copies failover size project cluster",
-	"cluster set":    "domain acme-url acme-email acme-dns proxies api-allow dashboard-host",
+	"cluster set":    "bind domain acme-url acme-email acme-dns proxies api-allow dashboard-host",
 
-	"up":            "detach sample domain http https data-dir join token-file",
+	"up":            "detach sample bind domain http https data-dir join token-file",
 	"brain":         "detach domain http https data-dir join token-file",
 	"cell":          "detach join token-file data-dir zone label memory-mb",
 	"install up":    everydayInstallOptions,
@@ -117,7 +117,7 @@ var applyOptions = []group{
 var nodeOptions = []group{
 	{title: "Common options", names: "detach sample join token-file token domain http https data-dir config"},
 	{title: "Installation", names: "dry-run firewall open nodes no-packages"},
-	{title: "Addresses", names: "advertise api api-allow dashboard-host peer ssh gossip layers network"},
+	{title: "Addresses", names: "bind advertise api api-allow dashboard-host peer ssh gossip layers network"},
 	{title: "Cell", names: "cell-id zone label memory-mb disk-mb cpus max-containers drain-on-stop drain-on-stop-timeout"},
 	{title: "Host access", names: "allow-path allow-host-network allow-privileged"},
 	{title: "Scheduling", names: "placement rebalance overcommit max-starts max-starts-per-cell"},

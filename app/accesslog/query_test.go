@@ -18,7 +18,7 @@ func TestHideQueries(t *testing.T) {
 	}{
 		"no query":        {true, `"GET shop/ HTTP/1.1" 200`, `"GET shop/ HTTP/1.1" 200`},
 		"two parameters":  {true, `"GET shop/reset?token=k7&next=/a?b=c HTTP/1.1" 200`, `"GET shop/reset?token=****&next=**** HTTP/1.1" 200`},
-		"the referer too": {true, `"GET shop/a.css" referer="http://shop/r?t=k7" agent="x"`, `"GET shop/a.css" referer="http://shop/r?t=****" agent="x"`},
+		"the referer too": {true, `referer="http://shop/r?t=k7" agent="x"`, `referer="http://shop/r?t=****" agent="x"`},
 		"without a path":  {true, `"GET shop?t=k7 HTTP/1.1"`, `"GET shop?t=**** HTTP/1.1"`},
 		"only a value":    {true, `/r?k7Qw&&a=`, `/r?****&&****`},
 		"padded base64":   {true, `/r?azdRdw==`, `/r?****`},

@@ -81,6 +81,7 @@ An app's first own domain becomes its primary URL. With --redirect, HOST sends i
 			st.Success(report.Host, "%s%s is now routed to %s.", report.Host, route.Path, args[0])
 		}
 		report.write(st)
+		cmdutil.NoteLocalOnly(st, report.isUnreachable)
 		return nil
 	})
 	return cmd
@@ -165,6 +166,8 @@ func changeDomain(ctx context.Context, st *cmdutil.Streams, c *client.Client, ar
 type hostReport struct {
 	app.RoutedHost
 	api.HostDNS // as this machine sees it
+
+	isUnreachable bool // the host is meant for other machines, which can't reach the cluster
 }
 
 func inspectHost(ctx context.Context, c *client.Client, name, host string) (r hostReport, err error) {
@@ -178,6 +181,7 @@ func inspectHost(ctx context.Context, c *client.Client, name, host string) (r ho
 	}
 
 	r = hostReport{RoutedHost: app.RoutedHost{Host: host, App: name}, HostDNS: api.CheckDNS(ctx, host, info)}
+	r.isUnreachable = info.IsLocalOnly && r.State != api.DNSLocal
 	if i := slices.IndexFunc(all, func(h app.RoutedHost) bool { return h.Host == host }); i >= 0 {
 		r.Certificate = all[i].Certificate
 	}

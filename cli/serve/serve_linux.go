@@ -29,6 +29,8 @@ import (
 // files. Private files are created with a private mode.
 const cellUmask = 0o022
 
+const deleteDataHelp = "also delete volumes, databases, the backups on this machine, apps, logs, images and tokens, for good"
+
 // Commands returns the commands that run and maintain nodes on this machine.
 func Commands(st *cmdutil.Streams) []*cobra.Command {
 	return []*cobra.Command{newUp(st), newBrain(st), newCell(st), newDown(st), newConfig(st),
@@ -384,7 +386,7 @@ remembered, and '` + st.Program + ` up' starts them again, unless --delete-data 
 	}
 
 	cmd.Flags().StringVar(&file, "config", "", "configuration `FILE` that Lattice was started with")
-	cmd.Flags().BoolVar(&deleteData, "delete-data", false, "also delete apps, logs, images, certificates and tokens")
+	cmd.Flags().BoolVar(&deleteData, "delete-data", false, deleteDataHelp)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		cfg, err := config.Up(settings, file)
 		if err != nil {

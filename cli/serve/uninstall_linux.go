@@ -27,7 +27,7 @@ program, and all containers with their network. Data is kept for a later install
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
 
-	cmd.Flags().BoolVar(&deleteData, "delete-data", false, "also delete apps, logs, images, certificates and tokens")
+	cmd.Flags().BoolVar(&deleteData, "delete-data", false, deleteDataHelp)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if os.Geteuid() != 0 {
 			return app.Invalid("uninstalling needs root: use sudo")
