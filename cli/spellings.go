@@ -80,8 +80,8 @@ var otherSpellings = []spelling{
 	{"tokens $", "token list"},
 	{"ltc brain $", "brain list"},
 	{"ltc cell $", "cell list"},
-	{"token $", "token add"},
-	{"token -", "token add"},
+	{"token $", "token create"},
+	{"token -", "token create"},
 
 	// The everyday verbs also work after their noun.
 	{"app create|add|new", "create"},

@@ -22,9 +22,7 @@ func newToken(st *cmdutil.Streams) *cobra.Command {
 		Use:   "token",
 		Short: "Manage tokens for CI, scripts and other computers",
 		Long: `Manage your named tokens, such as one for CI or for a second computer. Admins also see everybody's
-tokens, and the join tokens that 'cell token' and 'brain token' create.
-
-For compatibility, 'token' and 'token add' without a name create a join token for cells.`,
+tokens, and the join tokens that 'cell token' and 'brain token' create.`,
 		Example: st.Program + " token add ci --project shop --ttl 90d\n" + st.Program + " token list\n" + st.Program + " token remove ci",
 	}
 	cmd.AddCommand(newTokenAdd(st), newTokenList(st), newTokenRemove(st))
@@ -58,12 +56,16 @@ tokens, and acts as USER/NAME. When it expires or is removed, what it has set up
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		r.Name = cmp.Or(strings.Join(args, ""), r.Name)
 		given := cmd.Flags().Changed
+
+		// 'token create' is the former name of 'cell token'. With a long life, a token for CI is more likely to be meant.
+		isFormerName := cmd.CalledAs() == "create" && time.Duration(join.ttl) <= api.DefaultJoinTokenTTL
+		isForMachines := isFormerName || given("brain") || given("uses")
+		isLimited := given("project") || given("role") || r.Previews
 		switch {
-		case r.Name == "" && !given("project") && !given("role") && !r.Previews:
-			if st.Out.TTY {
-				st.Warn("without a name, this is a join token for cells; '%s token add NAME' creates one for CI", st.Program)
-			}
+		case r.Name == "" && isForMachines && !isLimited:
 			return join.create(cmd, st)
+		case r.Name == "" && !isLimited:
+			return cmdutil.UsageError(cmd, "a token needs a NAME, such as ci; '%s cell token' creates one with which machines join", st.Program)
 		case r.Name == "":
 			return cmdutil.UsageError(cmd, "a token for a project or a role needs a NAME, such as ci")
 		case given("brain") || given("uses"):
