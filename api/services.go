@@ -48,6 +48,7 @@ type DatabaseImport struct {
 	Database string
 	Index    int // or app.NoIndex
 	Undo     bool
+	Inexact  bool
 }
 
 // A DatabaseImportResult is the last line in the response to an import.

@@ -50,7 +50,7 @@ func (c *Client) ImportVolume(ctx context.Context, r api.VolumeImport, write fun
 // ImportDatabase replaces the data in an app with a dump, which is nil for r.Undo, and returns the name under which the server keeps the
 // old data. A read from dump may outlast the call.
 func (c *Client) ImportDatabase(ctx context.Context, name string, r api.DatabaseImport, dump io.Reader) (kept string, err error) {
-	e := api.ImportDatabase.At(name).With("database", r.Database).With("undo", r.Undo)
+	e := api.ImportDatabase.At(name).With("database", r.Database).With("undo", r.Undo).With("inexact", r.Inexact)
 	if r.Index != app.NoIndex {
 		e = e.With("index", strconv.Itoa(r.Index))
 	}

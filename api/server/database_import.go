@@ -20,7 +20,7 @@ var errDumpCutOff = errors.New("the connection was lost before all of the dump h
 
 func (s *server) importDatabase(c *gin.Context, _ api.None) (w work[api.DatabaseImportResult], err error) {
 	name := c.Param("name")
-	r := api.DatabaseImport{Database: c.Query("database"), Undo: boolQuery(c, "undo")}
+	r := api.DatabaseImport{Database: c.Query("database"), Undo: boolQuery(c, "undo"), Inexact: boolQuery(c, "inexact")}
 	if r.Index, err = indexQuery(c); err != nil {
 		return w, err
 	}

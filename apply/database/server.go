@@ -32,6 +32,9 @@ type Server struct {
 	Database string                                                         // empty: the one that the app's variables name
 	LimitMB  int                                                            // the size limit of the volume with the data, in MiB; 0: none
 	Note     func(text string)                                              // gets the messages of commands that succeed; may be nil
+
+	// Inexact allows dumps and imports that change values, such as a dump that rounds numbers. Otherwise they are refused.
+	Inexact bool
 }
 
 // Detect sets s.Template from the programs in the container. The error is app.ErrInvalid if it has no known engine.
@@ -189,7 +192,7 @@ func (s *Server) detectKept(ctx context.Context) ([]string, error) {
 func (s *Server) request(function string, args ...string) sessions.Request {
 	filter, _ := files.ReadFile("templates/" + strings.TrimSuffix(s.Template.Commands, ".sh") + ".awk") // few engines have one
 	r := s.scriptRequest([]string{s.Template.Commands}, function, args)
-	r.Env = append(r.Env, "LATTICE_AWK="+string(filter))
+	r.Env = append(r.Env, "LATTICE_AWK="+string(filter), "LATTICE_INEXACT="+strconv.FormatBool(s.Inexact))
 	return r
 }
 

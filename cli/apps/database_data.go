@@ -136,8 +136,10 @@ terminal, to a file that is named after the database and the time.`,
 	}
 
 	replace := cmd.Flags().Bool("replace", false, "replace FILE if it exists")
+	inexact := cmd.Flags().Bool("inexact", false, "go on although MariaDB's dump rounds FLOAT values to 6 digits")
 	databaseFlag(cmd)
 	return onDatabase(st, cmd, func(ctx context.Context, db databaseTarget, args []string) error {
+		db.Inexact = *inexact
 		file := strings.Join(args, "")
 		if file == "" && st.Out.TTY {
 			file = db.name + time.Now().Format("-2006-01-02-150405") + db.Template.Extension
@@ -195,9 +197,10 @@ To run SQL on the existing data instead, pipe it to 'database shell'.`,
 	}
 
 	undo := cmd.Flags().Bool("undo", false, "return to the data that the last import has replaced")
+	inexact := cmd.Flags().Bool("inexact", false, "go on although MariaDB exchanges the latitudes and longitudes in MySQL's dump")
 	databaseFlag(cmd)
 	return onDatabase(st, cmd, func(ctx context.Context, db databaseTarget, args []string) error {
-		r := api.DatabaseImport{Database: db.Database, Index: db.index, Undo: *undo}
+		r := api.DatabaseImport{Database: db.Database, Index: db.index, Undo: *undo, Inexact: *inexact}
 		var kept string
 		var err error
 		switch {

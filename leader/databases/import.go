@@ -78,7 +78,7 @@ func (m *Manager) connect(ctx context.Context, name string, r api.DatabaseImport
 	open := func(ctx context.Context, request sessions.Request) (sessions.Conn, error) {
 		return m.cfg.Sessions.Open(ctx, ctx, sessions.Spec{Actor: app.ActorFromContext(ctx), Target: in, Request: request})
 	}
-	server := &database.Server{App: status.App, Open: open, Database: r.Database}
+	server := &database.Server{App: status.App, Open: open, Database: r.Database, Inexact: r.Inexact}
 	if err := server.Detect(ctx); err != nil {
 		return nil, err
 	}

@@ -45,11 +45,13 @@ func TestDatabaseDumps(t *testing.T) {
 }
 
 func (u databaseUser) importFromMySQL() {
-	has(u.t, u.sh("ltc database import db mysql.sql"), "position for replication", "ST_X and ST_Y are exchanged: places.at", "NOT NULL")
+	u.isRefused("ltc database import db mysql.sql", "ST_X and ST_Y would be exchanged in: places.at")
+	has(u.t, u.sh("ltc database import db mysql.sql --inexact"),
+		"position for replication", "ST_X and ST_Y are exchanged: places.at", "NOT NULL")
 	has(u.t, u.send("db", "CREATE TABLE visits (place char(36) REFERENCES places (id)); SELECT id FROM places"), "utf8mb4_0900_ai_ci")
 
 	u.send("db", "ALTER DATABASE app COLLATE utf8mb4_bin")
-	u.sh("ltc database dump db own.sql; ltc database import db mysql.sql; ltc database import db own.sql")
+	u.sh("ltc database dump db own.sql; ltc database import db mysql.sql --inexact; ltc database import db own.sql")
 	has(u.t, u.send("db", "SELECT @@collation_database"), "utf8mb4_bin")
 }
 

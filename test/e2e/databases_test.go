@@ -180,7 +180,10 @@ func (u databaseUser) createAndBind() {
 
 func (u databaseUser) dumpAndImport() {
 	defer u.staysExact()()
-	u.sh("ltc database dump db good; ltc database dump db good.gz")
+	if u.engine.name == "mariadb" {
+		u.isRefused("ltc database dump db good", "FLOAT columns: odd.f.")
+	}
+	u.sh("ltc database dump db good --inexact; ltc database dump db good.gz --inexact")
 	u.isRefused("ltc database dump db good", "already exists")
 	u.isRefused("ltc database dump db bad --database missing", "nothing was saved")
 	if files := strings.Fields(u.sh("ls -A")); len(files) != 2 {
@@ -210,7 +213,7 @@ func (u databaseUser) dumpAndImport() {
 func (u databaseUser) useComposeService() {
 	u.sh("cat >compose.yaml <<'EOF'\nname: %s\nservices: {own: {image: %q, %s}}\nEOF\nltc compose up -d",
 		u.engine.name, u.engine.image, u.engine.compose)
-	u.sh("until ltc database dump own >/dev/null; do sleep 1; done; ltc database dump db | ltc database import own")
+	u.sh("until ltc database dump own >/dev/null; do sleep 1; done; ltc database dump db --inexact | ltc database import own")
 	u.add("own", "four")
 	if got := strings.Fields(u.send("own", u.engine.read)); strings.Join(got, " ") != "one two four" {
 		u.t.Errorf("the Compose service has %v", got)

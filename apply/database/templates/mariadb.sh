@@ -39,12 +39,23 @@ history_option() { mariadb-dump --help | grep -o -m 1 -e --dump-history || true;
 dump() {
 	need_database
 	note_others "$(others)"
-	sql -e "SELECT concat('warning: mariadb-dump rounds FLOAT columns to 6 digits: ', group_concat(table_name, '.', column_name LIMIT 5))
-		FROM information_schema.columns WHERE table_schema = '$database' AND data_type = 'float' HAVING count(*)" >&2
+	[ "${LATTICE_INEXACT:-}" = true ] || refuse_rounding
 	collation=$(collation_of)
 	echo "-- Collation: $collation"
 	# shellcheck disable=SC2046
 	dump_with $(history_option) "$database"
+}
+
+# refuse_rounding fails if a FLOAT column has a value that wouldn't come back from the 6 digits that mariadb-dump prints.
+refuse_rounding() {
+	column=$(quoted column_name)
+	queries=$(sql -e "SELECT concat('SELECT ', quote(concat(table_name, '.', column_name)), ' FROM ', $(quoted table_name),
+			if(table_type = 'SYSTEM VERSIONED', ' FOR SYSTEM_TIME ALL', ''), ' WHERE ', $column, ' <> cast(concat(', $column, ') AS float) LIMIT 1;')
+		FROM information_schema.columns JOIN information_schema.tables USING (table_schema, table_name)
+		WHERE table_schema = '$database' AND data_type = 'float' AND table_type <> 'VIEW' AND is_generated = 'NEVER'")
+	rounded=$(printf '%s\n' "$queries" | sql "$database")
+	[ -z "$rounded" ] || die "A dump would round values to 6 digits in these FLOAT columns: $(echo "$rounded" | first_five)." \
+		"Change them to DOUBLE, or add --inexact to accept that."
 }
 
 need_root() { [ "$user" = root ] || die "This needs the password of MariaDB's root user, which isn't in MARIADB_ROOT_PASSWORD."; }
@@ -59,6 +70,7 @@ restore() {
 	need_database
 	! lacks_end || die "The dump is cut off: its last line is missing."
 	[ "$(grep -aoE "^$use" "$work/input" | sed -E 's/^... +|`//g' | sort -u | wc -l)" -le 1 ] || die "The dump has several databases. Dump and import one at a time."
+	[ "${LATTICE_INEXACT:-}" = true ] || refuse_exchanged_axes
 
 	sql -e 'DO 1' "$database" 2>/dev/null || note_new
 	sql -e "CREATE DATABASE IF NOT EXISTS \`$database\`"
@@ -146,6 +158,13 @@ describe_differences() {
 	columns_with '!80016 NOT ENFORCED' "MariaDB enforces all checks"
 }
 
+# refuse_exchanged_axes fails if a column from MySQL has a geographic system. Those have the numbers from 4000 to 4999, with few exceptions.
+refuse_exchanged_axes() {
+	found=$(columns_matching '!80003 SRID 4[0-9][0-9][0-9] ')
+	[ -z "$found" ] || die "MySQL has the latitude first, but MariaDB the longitude, so ST_X and ST_Y would be exchanged in: $found." \
+		"Add --inexact if your queries expect that."
+}
+
 # names_other_database sets $former to the dump's name for its database, and succeeds if its code relies on that.
 names_other_database() {
 	former=$(LC_ALL=C sed -nE 's/^(-- Host: .* Database:|USE|use) +`?([A-Za-z0-9_-]+)`?;?.?$/\2/p; 100q' "$work/input" | head -n 1)
@@ -156,11 +175,18 @@ names_other_database() {
 # Only MySQL 8 and later write these.
 is_new_mysql() { definitions | grep -aqE '^/\*!50503 SET |^-- Server version.(8|9)\.|/\*!800[0-9][0-9] '; }
 
+# columns_matching prints the first columns or constraints that match $1.
+columns_matching() {
+	definitions | LC_ALL=C sed -nE -e '/^CREATE TABLE /{s/^CREATE TABLE (IF NOT EXISTS )?(.*) \(.*/\2/;h;d;}' \
+		-e "/$1/!d" -e 's/^  (CONSTRAINT )?(`[^`]*`|[^ ]*).*/\2/; G; s/(.*)\n(.*)/\2.\1/; s/`//g; p' | first_five
+}
+
+first_five() { head -n 5 | tr '\n' ' ' | sed 's/ $//'; }
+
 # columns_with prints the warning $2 with the first columns or constraints that match $1, if there are any.
 columns_with() {
-	found=$(definitions | LC_ALL=C sed -nE -e '/^CREATE TABLE /{s/^CREATE TABLE (IF NOT EXISTS )?(.*) \(.*/\2/;h;d;}' \
-		-e "/$1/!d" -e 's/^  (CONSTRAINT )?(`[^`]*`|[^ ]*).*/\2/; G; s/(.*)\n(.*)/\2.\1/; s/`//g; p' | head -n 5 | tr '\n' ' ')
-	[ -z "$found" ] || echo "warning: $2: ${found% }"
+	found=$(columns_matching "$1")
+	[ -z "$found" ] || echo "warning: $2: $found"
 }
 
 has_collation() { sql -e "DO convert('' USING ${1%%_*}) COLLATE $1" 2>/dev/null; }
