@@ -83,9 +83,9 @@ type lrpPort struct {
 	Container int    `json:"container_port"`
 }
 
-// setRoutes replaces the HTTP and TCP routes of a. Routes that stay keep their options.
+// setRoutes replaces the HTTP and TCP routes of a. Routes that stay keep their options, and new ones inherit protections.
 func (s *Server) setRoutes(a *app.App, wanted lrpRoutes) {
-	before := a.Routing
+	before := *a
 	a.Routes = nil
 	a.PortRoutes = slices.DeleteFunc(slices.Clone(a.PortRoutes), func(p app.PortRoute) bool { return p.Protocol == app.TCP })
 
@@ -98,6 +98,7 @@ func (s *Server) setRoutes(a *app.App, wanted lrpRoutes) {
 			a.Routes = append(a.Routes, app.Route{Host: host, Path: name[len(host):], Port: hosts.Port, Options: old.Options})
 		}
 	}
+	*a = a.InheritProtections(before)
 
 	for _, p := range wanted.TCP {
 		route, _ := first(before.PortRoutes, "Route", func(r app.PortRoute) bool { return r.Protocol == app.TCP && r.ExternalPort == p.External })

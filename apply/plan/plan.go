@@ -269,10 +269,11 @@ func NewStep(spec manifest.Spec, live map[string]app.App, set string) (Step, err
 func (d *Deployment) resolve(spec manifest.Spec, have app.App, state apply.State) (app.App, error) {
 	project := state.Project(app.ProjectOf(spec.App.Name))
 	if spec.ImageOnly {
+		env := d.adapt(project, spec.App).Env
 		if have.Name == "" {
-			have = spec.App.Blank()
+			return d.keepProtections(merge.DeployImage(spec.App.Image, env, spec.App.Blank()), have, state.Apps), nil
 		}
-		return merge.DeployImage(spec.App.Image, d.adapt(project, spec.App).Env, have), nil
+		return merge.DeployImage(spec.App.Image, env, have), nil
 	}
 
 	spec.App = source.WithRouteOptions(d.fitToCluster(spec.App, have, state), have, spec.RouteOptions)

@@ -203,3 +203,17 @@ func TestPlanKeepsTheProtectionsOfARemovedApp(t *testing.T) {
 		})
 	}
 }
+
+func TestADockerfileKeepsThePasswordOfARemovedApp(t *testing.T) {
+	have := routedApp(t, "web basic-auth=me:x")
+	have.Declared = app.Declare(routedApp(t, ""))
+	state := apply.State{Projects: []app.Project{app.Project{Name: app.DefaultProject}.AfterRemovalOf(have, nil)}}
+
+	d, err := New(&source.Files{Specs: []manifest.Spec{{App: have.Blank(), ImageOnly: true}}}, directories.Layout{}, state, Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := d.Steps[0].Want; got.RoutesText() != have.RoutesText() {
+		t.Errorf("got the routes %s, want %s", got.RoutesText(), have.RoutesText())
+	}
+}
