@@ -23,7 +23,7 @@ func (d *Deployment) checkData(state apply.State) error {
 	losses := d.Layout.LostData(d.Files, state, isDeployed)
 	for _, s := range d.Steps {
 		if d.ReplacesContainers(s) {
-			losses = append(losses, d.replacedData(s, state)...)
+			losses = slices.Concat(losses, d.replacedData(s, state), d.missingVolumes(s, state))
 		}
 	}
 
@@ -49,6 +49,18 @@ func CheckEdit(before app.Status, after app.App, volumes []app.VolumeStatus, lea
 
 	s := Step{App: after.Name, Action: Update, Have: before, Want: after}
 	return d.refuseUnlessLeft(d.replacedData(s, apply.State{Volumes: volumes}))
+}
+
+// missingVolumes returns the external volumes that the app of a step would create. As in Docker, such a volume has to exist.
+func (d *Deployment) missingVolumes(s Step, state apply.State) (losses []directories.DataLoss) {
+	for _, name := range d.Files.MissingVolumes(s.Want, s.Have.App, state) {
+		losses = append(losses, directories.DataLoss{
+			Name:    name,
+			Problem: fmt.Sprintf("the external volume %s doesn't exist, so %s would start with an empty one", name, s.App),
+			Remedy:  fmt.Sprintf("check the volume's name, or copy it from Docker with 'ltc volume import %s'", apply.ShellWord(name)),
+		})
+	}
+	return losses
 }
 
 // refuseUnlessLeft returns a Failure for the losses that the user hasn't accepted, if any.

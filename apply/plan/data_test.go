@@ -32,7 +32,7 @@ func newHistory(t *testing.T) *history {
 // deploy plans services such as "db ./data:/data, web", and stores the result. It returns their mounts, or why it is refused.
 func (h *history) deploy(services string) string {
 	h.t.Helper()
-	file := "volumes: {data: , other: }\nservices:\n"
+	file := "volumes: {data: , other: , outside: {external: true}}\nservices:\n"
 	for service := range strings.SplitSeq(services, ", ") {
 		words := strings.Fields(service)
 		file += fmt.Sprintf("  %s: {image: box, volumes: [%s]}\n", words[0], strings.Join(words[1:], ", "))
@@ -183,6 +183,18 @@ func TestDownDoesNotHideThatAVolumeIsReplaced(t *testing.T) {
 	h.down()
 	h.Volumes = h.Volumes[:1]
 	h.expect("a other:/d", "other unused volume data.shop")
+}
+
+func TestAnExternalVolumeHasToExist(t *testing.T) {
+	h := newHistory(t)
+	h.expect("a outside:/d", "refused outside")
+	h.leave = []string{"outside"}
+	h.expect("a outside:/d", "outside.default")
+
+	h.leave = nil
+	h.expect("a outside:/d, b outside:/d", "outside.default outside.default")
+	h.Volumes = nil
+	h.expect("a outside:/d", "outside.default")
 }
 
 func TestEditsKeepDataOrAreRefused(t *testing.T) {

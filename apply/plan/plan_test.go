@@ -191,10 +191,11 @@ func TestPlanIsPureAndSettles(t *testing.T) {
 	}
 
 	state := apply.State{ReservedPorts: map[int]string{7000: "the API"}}
+	f.Source.LeaveData = []string{"data"}
 	before, _ := json.Marshal(f.Specs)
 	d, err := New(f, directories.Layout{}, state, Options{})
-	if err != nil || len(d.Notes) != 2 {
-		t.Fatalf("got %+v, %v, want notes about the volume and the port", d, err)
+	if err != nil || len(d.Notes) != 1 {
+		t.Fatalf("got %+v, %v, want a note about the port", d, err)
 	}
 	if after, _ := json.Marshal(f.Specs); string(after) != string(before) {
 		t.Errorf("Plan changed the files from %s to %s", before, after)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"strings"
 
 	"lattice/app"
 	"lattice/app/fork"
@@ -52,17 +53,40 @@ func UseExternalVolumes(a *app.App, have app.App, mounts []externalMount, state 
 			a.Volumes[i].Source = source
 			a.Volumes[i].ComposeName = ""
 		}
-		isVisible := len(state.UserProjects) == 0 || slices.Contains(state.UserProjects, a.Volumes[i].Key(a.Name, 0).Project)
-		switch {
-		case exists:
-		case !isVisible:
+		if !exists && !isVisible(a.Volumes[i].Key(a.Name, 0), state) {
 			notes = append(notes, fmt.Sprintf("the external volume %s is in none of the projects that this deploy has access to", m.name))
-		default:
-			notes = append(notes, fmt.Sprintf("the external volume %s doesn't exist yet: it starts empty", m.name))
 		}
 	}
 
 	return notes
+}
+
+func isVisible(key app.VolumeKey, state apply.State) bool {
+	return len(state.UserProjects) == 0 || slices.Contains(state.UserProjects, key.Project)
+}
+
+// MissingVolumes returns Docker's names for the external volumes that a, a result of UseExternalVolumes, would have to create. have is
+// the app so far. Forks have volumes of their own instead, and 'compose run --volume' creates the one that it names, as in Docker.
+func (f *Files) MissingVolumes(a, have app.App, state apply.State) (names []string) {
+	if state.Project(app.ProjectOf(a.Name)).Fork != nil {
+		return nil
+	}
+
+	for _, m := range f.External {
+		i := apply.VolumeAt(a, path.Clean(m.path))
+		if m.app != a.Name || i < 0 || !a.Volumes[i].Shared || a.Volumes[i].ComposeName != "" {
+			continue
+		}
+
+		key := a.Volumes[i].Key(a.Name, 0)
+		isMounted := slices.ContainsFunc(have.NamedVolumes(), func(v app.Volume) bool { return v.Key(a.Name, 0) == key })
+		isFromFlag := f.Source.Override != nil &&
+			slices.ContainsFunc(f.Source.Override.Volumes, func(text string) bool { return strings.HasPrefix(text, m.name+":") })
+		if apply.FindVolume(state.Volumes, key).ID == "" && isVisible(key, state) && !isMounted && !isFromFlag {
+			names = append(names, m.name)
+		}
+	}
+	return names
 }
 
 // externalVolume returns the source, for apps in a project, of the volume that Docker calls name, and whether the

@@ -120,6 +120,7 @@ func TestParentsComposeFilesInAFork(t *testing.T) {
 func testParentsComposeFilesInAFork(t *testing.T) {
 	c := clustertest.NewWithCell(t)
 	w := newWorkbench(t, c, c.Client)
+	w.source.LeaveData = []string{"outside"}
 	w.write("site.conf", "1")
 	w.write("compose.yaml", `name: shop
 volumes: {plain: , named: {name: store}, full: {name: shop_full}, outside: {external: true}, own: {name: "${COMPOSE_PROJECT_NAME}-x"}}

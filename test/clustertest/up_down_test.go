@@ -147,6 +147,7 @@ func testCopiesOfDirectoriesAndExternalVolumesOutlastEverything(t *testing.T) {
 	const file = `services:
   db: {image: cluster/test, volumes: [./files:/files, data:/data, outside:/outside]}
 volumes: {data: , outside: {external: true}}`
+	s.source.LeaveData = []string{"outside"}
 
 	check := func(after string, err error) {
 		t.Helper()
