@@ -36,6 +36,15 @@ func KnownName(dir string, deployed map[string]string) (name, project string) {
 	return name, project
 }
 
+// MovesDirectory reports whether a directory belongs to a project from now on, after an option has chosen that one for a deploy. An option
+// counts for its own command, so it only gives a project to a directory that has none, and never a fork. usual is the project that the
+// directory had, or that its name stands for.
+func MovesDirectory(chosen, usual string, projects []app.Project) bool {
+	isFork := slices.ContainsFunc(projects, func(p app.Project) bool { return p.Name == chosen && p.Fork != nil })
+	hasProject := slices.ContainsFunc(projects, func(p app.Project) bool { return p.Name == usual })
+	return chosen == usual || (!isFork && !hasProject)
+}
+
 var notInProjectNames = lazy.Regexp(`[^a-z0-9]+`)
 
 // DefaultName returns the name of src.Dir, which is absolute, for its first deploy.

@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"lattice/app"
 )
 
 func TestFindDirectory(t *testing.T) {
@@ -61,6 +63,25 @@ func TestProjectOfADirectory(t *testing.T) {
 	} {
 		if got := c.dir.ProjectGiven(c.facts, c.prepares); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestMovesDirectory(t *testing.T) {
+	projects := []app.Project{{Name: "shop"}, {Name: "trial"}, {Name: "staging", Fork: &app.Fork{Parent: "shop"}}}
+	for _, tt := range []struct {
+		chosen, usual string
+		want          bool
+	}{
+		{"shop", "shop", true},
+		{"shop", "checkout", true},
+		{"trial", "shop", false},
+		{"staging", "shop", false},
+		{"staging", "checkout", false},
+		{"shop", "staging", false},
+	} {
+		if got := MovesDirectory(tt.chosen, tt.usual, projects); got != tt.want {
+			t.Errorf("from %s to %s: got %v, want %v", tt.usual, tt.chosen, got, tt.want)
 		}
 	}
 }

@@ -93,7 +93,9 @@ func (d *deployCmd) run(ctx context.Context, dir string) error {
 		return err
 	}
 	d.st.Info("Deploying %s to the project %s, as release %d.", release.Name, release.Project, release.Number)
-	d.remember(tree.Dir, path.Base(upload.Name), release.Project) // in a fork, the release may have another name
+	if d.movesDirectory(ctx, tree) {
+		d.remember(tree.Dir, path.Base(upload.Name), release.Project) // in a fork, the release may have another name
+	}
 	if _, err := os.Stat(filepath.Join(tree.Dir, ".env")); err == nil && tree.Ignores(".env") && !upload.Compose {
 		d.st.Info("note: .gitignore keeps .env out of the upload; '%s env import --project %s .env' stores its variables",
 			d.st.Program, release.Project)
@@ -301,6 +303,18 @@ func (d *deployCmd) upload(ctx context.Context, tree *source.WorkTree, r api.Dep
 		return release, fmt.Errorf("deploy %s: %w", r.Name, err)
 	}
 	return release, nil
+}
+
+// movesDirectory reports whether later commands in a directory should go where this deploy has gone.
+func (d *deployCmd) movesDirectory(ctx context.Context, tree *source.WorkTree) bool {
+	chosen := cmp.Or(d.st.Project, os.Getenv("LATTICE_PROJECT"))
+	if chosen == "" {
+		return true
+	}
+
+	name, project := knownName(tree)
+	projects, err := d.brain.Projects(ctx)
+	return err == nil && source.MovesDirectory(chosen, cmp.Or(project, name, defaultName(d.st, tree.Dir)), projects)
 }
 
 // remember saves a directory's name and project for the next deploy.
