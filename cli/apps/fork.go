@@ -343,6 +343,7 @@ deploy to it can't make an ordinary project with the parent's directories and co
 				return err
 			}
 		}
+		defer st.WatchDeletions(ctx, c, names...)()
 		return removeForks(ctx, st, c, names)
 	})
 	return cmd

@@ -197,7 +197,9 @@ func TestVolumes(t *testing.T) {
 
 		h.ltc("create", "redis", "10.99.0.1:5000/redis:7", "--no-routes", "-T", "0.0.0.0:6379", "-v", "data:/data")
 		kept("the app was removed and created again")
+		id := h.volume("redis/data/0").ID
 		h.ltc("remove", "redis", "--volumes")
+		h.ltc("volume", "remove", id, "--purge", "--yes")
 
 		eventually(t, time.Minute, "the volume goes with it", func() string {
 			if all := h.volumes(); len(all) != 0 {
