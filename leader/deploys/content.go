@@ -85,14 +85,7 @@ func (r *Runner) resolve(rec *record, c content) content {
 	}
 	rec.inheritHold(previous)
 
-	rec.Revisions = map[string]uint64{}
-	for _, e := range c.journal.apps() {
-		after := e.written(state{}).App
-		if after != nil && (e.Before.App == nil || e.Before.App.Revision != after.Revision) {
-			rec.Revisions[e.Name] = after.Revision
-		}
-	}
-
+	rec.Revisions = c.journal.newRevisions()
 	rec.Watched = appsToWatch(*rec, c.journal, previous.ID == "")
 
 	names := slices.Concat(rec.Members, previous.Members)
@@ -182,4 +175,16 @@ func (r *Runner) current(project, name string) record {
 
 func (r *Runner) hasApps(rec record) bool {
 	return slices.ContainsFunc(rec.Members, func(name string) bool { return r.appNow(name) != nil })
+}
+
+// newRevisions returns the revisions that a release has made, by app.
+func (j journal) newRevisions() map[string]uint64 {
+	revisions := map[string]uint64{}
+	for _, e := range j.apps() {
+		after := e.written(state{}).App
+		if after != nil && (e.Before.App == nil || e.Before.App.Revision != after.Revision) {
+			revisions[e.Name] = after.Revision
+		}
+	}
+	return revisions
 }

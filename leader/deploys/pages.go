@@ -114,6 +114,9 @@ func (r *Runner) verify(l *runningRelease) (failure error) {
 	}
 
 	// The next leader checks again.
+	if failure == nil {
+		failure = r.awaitCrashedApps(l)
+	}
 	if failure == nil || r.term.Err() != nil {
 		return failure
 	}
@@ -152,8 +155,8 @@ func (r *Runner) reportOtherPages(l *runningRelease, rec record, checked []probe
 	}
 }
 
-// reportCrashes warns of apps that a release has changed, and that have crashed since they first came up. A worker counts as up before it
-// finds that it can't reach its queue.
+// reportCrashes warns of apps that a release has changed, and that have crashed since they first came up. That only fails the release
+// if there is a version to go back to: see awaitCrashedApps.
 func (r *Runner) reportCrashes(l *runningRelease, rec record) {
 	if !isDeployOnBrain(rec) {
 		return

@@ -84,6 +84,15 @@ func (w *crashWatch) observe(s app.Status, now time.Time) error {
 		s.App.Name, looping[0].Reason)
 }
 
+// isRecovering reports whether observe has seen a crash of an instance that hasn't run for minCrashSpan since.
+func (w *crashWatch) isRecovering(s app.Status, now time.Time) bool {
+	return slices.ContainsFunc(s.Instances, func(in app.Instance) bool {
+		_, hasCrashed := w.firstCrash[in.ID]
+		hasEnded := in.Cause == app.CauseCompleted || in.Cause == app.CauseStopped
+		return hasCrashed && !hasEnded && (!in.Up() || now.Sub(in.Since) < minCrashSpan)
+	})
+}
+
 // isOver reports whether the release has passed.
 func (w *crashWatch) isOver(now time.Time) bool {
 	age := now.Sub(w.began)
@@ -105,27 +114,87 @@ func (r *Runner) startWatch(rec record) {
 	})
 }
 
+// A releaseWatch looks at the watched apps of one release.
+type releaseWatch struct {
+	crashWatch
+	rec     record
+	outages outageWatch
+}
+
+func (r *Runner) newReleaseWatch(rec record) *releaseWatch {
+	return &releaseWatch{
+		crashWatch: crashWatch{began: time.Now(), firstCrash: map[string]sighting{}},
+		rec:        rec,
+		outages:    outageWatch{release: rec, status: r.cfg.Apps.Status, wasUp: map[string]bool{}, excused: map[string]bool{}},
+	}
+}
+
+// inForce returns the watched apps whose crashes are still the release's fault.
+func (w *releaseWatch) inForce() (all []app.Status) {
+	w.outages.observe()
+	for _, name := range w.rec.Watched {
+		s, err := w.outages.status(name)
+		isReplaced := err != nil || s.App.Revision != w.rec.Revisions[name] || s.App.CreatedAt.After(w.rec.EndedAt)
+		if !isReplaced && !s.App.NoImpliedChecks && !w.outages.excuses(s) {
+			all = append(all, s)
+		}
+	}
+	return all
+}
+
+// blame returns why an app fails the release, or nil.
+func (w *releaseWatch) blame(s app.Status, cells []app.Cell) error {
+	why := w.observe(s, time.Now())
+	if why == nil || w.outages.mayBegin(s.App.Name, cells) {
+		return nil
+	}
+	return why
+}
+
+// awaitCrashedApps keeps a release from succeeding while an app that worked before it has crashed and not yet recovered. A worker
+// counts as up before it finds that it can't reach its queue. The error says that the app keeps crashing.
+func (r *Runner) awaitCrashedApps(l *runningRelease) error {
+	rec, j := l.record(), l.content().journal
+	rec.EndedAt = time.Now()
+	rec.Revisions = j.newRevisions()
+	rec.Watched = appsToWatch(rec, j, true)
+
+	for w := r.newReleaseWatch(rec); !w.isOver(time.Now()); {
+		isOpen := false
+		for _, s := range w.inForce() {
+			if why := w.blame(s, r.cfg.Scheduler.Cells()); why != nil {
+				l.edit(func(rec *record) { rec.Crashed = s.App.Name })
+				return why
+			}
+			isOpen = isOpen || w.isRecovering(s, time.Now())
+		}
+
+		if !isOpen {
+			break
+		}
+		if !backoff.Sleep(l.ctx, watchInterval) {
+			return context.Cause(l.ctx)
+		}
+	}
+	return nil
+}
+
 // watch returns when a release has passed, was revoked or replaced, or the term is over.
 func (r *Runner) watch(rec record) {
-	w := crashWatch{began: time.Now(), firstCrash: map[string]sighting{}}
-	outages := outageWatch{release: rec, status: r.cfg.Apps.Status, wasUp: map[string]bool{}, excused: map[string]bool{}}
-	for inForce := true; inForce && backoff.Sleep(r.term, watchInterval) && !w.isOver(time.Now()); {
-		inForce = false
-		outages.observe()
-		for _, name := range rec.Watched {
-			s, err := r.cfg.Apps.Status(name)
-			isReplaced := err != nil || s.App.Revision != rec.Revisions[name] || s.App.CreatedAt.After(rec.EndedAt)
-			if isReplaced || s.App.NoImpliedChecks || outages.excuses(s) {
+	w := r.newReleaseWatch(rec)
+	for backoff.Sleep(r.term, watchInterval) && !w.isOver(time.Now()) {
+		apps := w.inForce()
+		if len(apps) == 0 {
+			return
+		}
+
+		for _, s := range apps {
+			why := w.blame(s, r.cfg.Scheduler.Cells())
+			if why == nil {
 				continue
 			}
 
-			inForce = true
-			why := w.observe(s, time.Now())
-			if why == nil || outages.mayBegin(name, r.cfg.Scheduler.Cells()) {
-				continue
-			}
-
-			err = r.revoke(rec.ID, name, why)
+			err := r.revoke(rec.ID, s.App.Name, why)
 			if err == nil || r.term.Err() != nil {
 				return
 			}

@@ -70,6 +70,42 @@ func TestReleaseThatKeepsCrashingIsRolledBack(t *testing.T) {
 	}
 }
 
+func TestReleaseWaitsForAWorkerThatHasCrashed(t *testing.T) {
+	// The web service takes so long to listen that the worker has crashed before the release could end.
+	const file = `services:
+  web: {image: cluster/test, command: [%s], expose: [8080]}
+  worker: {image: cluster/test, command: [%s]}`
+
+	for name, recovers := range map[string]bool{"it recovers": true, "it keeps crashing": false} {
+		t.Run(name, func(t *testing.T) {
+			clustertest.Virtual(t, func(t *testing.T) {
+				s := newShop(t)
+				s.must(s.up(fmt.Sprintf(file, "serve", "serve")))
+
+				began := time.Now()
+				s.Program("slow", func(p *clustertest.Process) int {
+					time.Sleep(20 * time.Second)
+					return fakehost.Serve(p)
+				})
+				s.Program("flaky", func(p *clustertest.Process) int {
+					if untilCrash := time.Until(began.Add(17 * time.Second)); !recovers || untilCrash > 0 {
+						defer time.AfterFunc(max(untilCrash, 3*time.Second), p.Crash).Stop()
+					}
+					return fakehost.Serve(p)
+				})
+
+				err := s.up(fmt.Sprintf(file, "slow", "flaky"))
+				if hasFailed := err != nil && strings.Contains(err.Error(), "worker.shop"); hasFailed == recovers {
+					t.Errorf("the deploy ended with %v", err)
+				}
+				if worker := s.Status("worker.shop").App; slices.Contains(worker.Args, "flaky") != recovers {
+					t.Errorf("the worker runs %v", worker.Args)
+				}
+			})
+		})
+	}
+}
+
 func TestLostDatabaseDoesNotRevokeARelease(t *testing.T) {
 	const file = `volumes: {data: {}}
 services:
