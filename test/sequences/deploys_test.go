@@ -273,6 +273,14 @@ func (r *run) canCrashLate(way string) bool { return r.canDeploy(way) && !r.sour
 // deployLateCrash deploys a version that opens its port, never answers, and exits some seconds later.
 func (r *run) deployLateCrash(way string) error { return r.deployFailing(way, "late") }
 
+// canMissPort excludes app files, whose port the writer would get as a variable, and services whose route doesn't answer.
+func (r *run) canMissPort(way string) bool {
+	return r.canDeploy(way) && !r.source.has("members") && r.inherited == nil
+}
+
+// deployWrongPort deploys a file that names a port on which the writer doesn't listen.
+func (r *run) deployWrongPort(way string) error { return r.deployFailing(way, wrongPort) }
+
 // deployFailing only counts as refused if the deploy didn't begin.
 func (r *run) deployFailing(way, when string) error {
 	next := r.source

@@ -36,6 +36,7 @@ func operations() []operation {
 		{name: "rename", variants: ways, possible: (*run).canDeploy, do: (*run).rename},
 		{name: "broken", variants: ways, possible: (*run).canDeploy, do: (*run).deployBroken},
 		{name: "late-crash", variants: ways, possible: (*run).canCrashLate, do: (*run).deployLateCrash},
+		{name: "wrong-port", variants: ways, possible: (*run).canMissPort, do: (*run).deployWrongPort},
 		{name: "env", possible: (*run).isCompose, do: (*run).setProjectVariable},
 		{name: "by-hand", variants: []string{"domain", "memory"}, do: (*run).setByHand},
 		{name: "redirect", do: (*run).addRedirect},
@@ -59,6 +60,7 @@ func operations() []operation {
 		{name: "delete-data", possible: (*run).canRemoveProject, do: (*run).deleteData},
 		{name: "import", possible: (*run).canBackUp, do: (*run).importVolume},
 		{name: "settings", do: (*run).changeSettings},
+		{name: "bind", possible: func(r *run, _ string) bool { return len(r.machines) == 1 }, do: (*run).closeAndOpen},
 		{name: "rollback", variants: []string{"revision", "data", "name", "project"}, possible: (*run).canRollBack, do: (*run).rollBack},
 		{name: "fire", possible: (*run).canBurn, do: (*run).burn},
 		{name: "backup", possible: (*run).canBackUp, do: (*run).backUp},
@@ -213,6 +215,20 @@ func (r *run) changeSettings(string) error {
 	return r.sh("ltc cluster set --dashboard-host dashboard%d.example.com --api-allow 10.99.0.0/24,192.0.2.%d", n, n%256)
 }
 
+// closeAndOpen keeps other machines out for a moment.
+func (r *run) closeAndOpen(string) error {
+	if err := r.sh("ltc cluster set --bind 127.0.0.1"); err != nil {
+		return err
+	}
+
+	status := r.visit(r.stranger, password)
+	must(r.t, r.sh("ltc cluster set --bind 0.0.0.0"))
+	if status != 0 {
+		return violated(protectionLost, "a stranger gets the status %d from a closed cluster", status)
+	}
+	return nil
+}
+
 func (r *run) canRollBack(what string) bool {
 	a := r.status().App
 	switch what {
@@ -232,7 +248,8 @@ func (r *run) earlierRevision() (number uint64) {
 	current := r.status().App.Revision
 	revisions, _ := r.api.Revisions(r.ctx, r.source.app())
 	for _, revision := range revisions {
-		if _, broken := revision.App.Env["BROKEN"]; !broken && revision.App.Revision != current {
+		_, broken := revision.App.Env["BROKEN"]
+		if !broken && slices.Contains(revision.App.Ports, 8080) && revision.App.Revision != current {
 			number = max(number, revision.App.Revision)
 		}
 	}

@@ -102,8 +102,11 @@ type source struct {
 	variable  int
 	tag       int
 	instances int
-	broken    string // when the writer fails: early or late; empty: never
+	broken    string // when the writer fails: early or late; or wrongPort; empty: never
 }
+
+// wrongPort is a source.broken for which the writer works, but not where the file says.
+const wrongPort = "port"
 
 func (s source) app() string   { return s.service + "." + s.project }
 func (s source) image() string { return fmt.Sprintf("cluster/%s/writer:%d", s.project, s.tag) }
@@ -142,7 +145,7 @@ func (s source) settings(service string) (env, volumes string) {
 		if !s.has("members") {
 			env += `, WORD: "\${WORD:-none}"`
 		}
-		if s.broken != "" {
+		if s.broken != "" && s.broken != wrongPort {
 			env += ", BROKEN: " + s.broken
 		}
 	}
@@ -173,8 +176,13 @@ func (s source) file() string {
 		return b.String()
 	}
 
+	port := 8080
+	if s.broken == wrongPort {
+		port = 3000
+	}
+
 	line("name: %s\nservices:", s.project)
-	line(`  %s: {image: %q, scale: %d, ports: ["8080"], volumes: %s,`, s.service, s.image(), s.instances, volumes)
+	line(`  %s: {image: %q, scale: %d, ports: ["%d"], volumes: %s,`, s.service, s.image(), s.instances, port, volumes)
 	if s.has("checks") {
 		line("    healthcheck: {test: [CMD, /writer, check]},")
 	}
