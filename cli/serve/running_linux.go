@@ -103,7 +103,7 @@ func checkSameFlags(cmd *cobra.Command, c config.Common, live api.Settings) erro
 func checkNotForProject(cmd *cobra.Command, st *cmdutil.Streams) error {
 	hasOwnFlags := false
 	cmd.Flags().Visit(func(f *pflag.Flag) {
-		hasOwnFlags = hasOwnFlags || !slices.Contains([]string{"detach", "quiet", "project"}, f.Name)
+		hasOwnFlags = hasOwnFlags || !slices.Contains([]string{"detach", "quiet", "project", "delete-data"}, f.Name)
 	})
 	if cmd.Root().Name() != "ltc" || hasOwnFlags {
 		return nil
