@@ -2764,6 +2764,10 @@ paths:
       security:
         - token: []
       parameters:
+        - name: deleted
+          in: query
+          description: Also the deleted volumes whose data is kept, and that the caller may bring back.
+          schema: {type: boolean}
         - name: project
           in: query
           description: Only what belongs to this project, without its forks.
@@ -2782,7 +2786,7 @@ paths:
     get:
       tags: [volumes]
       operationId: listKeptData
-      summary: List the data that has been replaced, and is kept
+      summary: List the data that has been replaced or deleted, and is kept
       description: For viewers, editors and admins.
       x-role: viewer
       security:
@@ -2850,7 +2854,7 @@ paths:
     delete:
       tags: [volumes]
       operationId: removeVolume
-      summary: Delete a volume and its data
+      summary: Delete a volume, and keep its data for up to seven days
       description: |-
         The error is `conflict` while an instance uses it.
 
@@ -2864,9 +2868,13 @@ paths:
           required: true
           description: The volume's `id`, from `GET /volumes`.
           schema: {type: string}
+        - name: purge
+          in: query
+          description: Delete the data for good. This also works for a volume that is already deleted.
+          schema: {type: boolean}
       responses:
         "204":
-          description: The volume's cell will delete it.
+          description: The volume is gone, and its name is free.
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "404": {$ref: '#/components/responses/NotFound'}
@@ -3136,7 +3144,7 @@ paths:
     post:
       tags: [volumes]
       operationId: undoRestore
-      summary: Put a volume that a restore has replaced back in its place
+      summary: Put a volume that was deleted, or that a restore has replaced, back in its place
       description: For editors and admins.
       x-role: editor
       security:
@@ -4092,6 +4100,10 @@ paths:
           in: query
           description: The instance's index. The default is any running instance.
           schema: {type: integer}
+        - name: inexact
+          in: query
+          description: Accept that the engine reads some values differently, such as coordinates from MySQL.
+          schema: {type: boolean}
         - name: undo
           in: query
           description: Ignore the body, and return to the data that the last import has replaced.
@@ -4335,12 +4347,20 @@ paths:
           schema: {type: string}
         - name: commit
           in: query
-          description: The full hash of the commit that is checked out in the directory. It is only shown to people.
+          description: The full hash of the commit that is checked out in the directory.
           schema: {type: string}
+        - name: commit_time
+          in: query
+          description: When that commit was made, in seconds since 1970.
+          schema: {type: integer}
         - name: compose
           in: query
           description: The files are a Compose project, which gets a project of its own unless `name` has one.
           schema: {type: boolean}
+        - name: ignored_env
+          in: query
+          description: A variable in a .env that is left out. The deploy stops if it needs that one.
+          schema: {type: array, items: {type: string}}
         - name: image
           in: query
           description: 'APP=IMAGE: give an app of a preview this image instead of the one in the files.'
@@ -4357,6 +4377,14 @@ paths:
           in: query
           description: Ignore the files, and only change the images of a preview's apps.
           schema: {type: boolean}
+        - name: origin
+          in: query
+          description: The last part of the URL of the Git remote origin.
+          schema: {type: string}
+        - name: path
+          in: query
+          description: Where the directory is in its repository.
+          schema: {type: string}
         - name: rehearse
           in: query
           description: Try the deploy on a fork first. The default is the project's setting.
@@ -5593,6 +5621,10 @@ paths:
         - name: dry_run
           in: query
           description: Change nothing, and only return what would happen. Errors are the same as without it.
+          schema: {type: boolean}
+        - name: new_project
+          in: query
+          description: Refuse the request if the project has more than databases and variables.
           schema: {type: boolean}
       requestBody:
         required: true
@@ -8205,6 +8237,9 @@ components:
           description: when the current series of failures began.
           type: string
           format: date-time
+        same_disk:
+          description: '`same_disk` means that the plan writes to the disk that has its data, so that both are lost if that disk fails.'
+          type: boolean
     BackupPlanRequest:
       description: BackupPlanRequest sets when a project or the cluster is backed up.
       type: object
@@ -8322,7 +8357,7 @@ components:
           description: '`location` is where backups go: a directory, s3://BUCKET/PREFIX or sftp://USER@HOST/PATH. Only admins get it.'
           type: string
     Baseline:
-      description: A Baseline is what an app did before an update. Without a health check, the new version must do the same on the ports that it still declares. The zero value asks for nothing.
+      description: A Baseline is what an app did before an update. The new version must do the same wherever the app's routes lead now, and without a health check also on the other ports that it still declares. The zero value asks for nothing.
       type: object
       properties:
         ports:
@@ -8333,6 +8368,10 @@ components:
           description: the ports among them that answered an `http` request, with any status.
           type: array
           items: {type: integer}
+        routes:
+          description: '`routes` are the ports behind the routes and published ports that the update keeps.'
+          type: array
+          items: {$ref: '#/components/schemas/RoutedPort'}
         surveying:
           description: '`surveying` is the ID of the old instance whose cell has yet to report a Survey. It is empty once the lists are final.'
           type: string
@@ -8820,6 +8859,10 @@ components:
           description: IDs of volumes to delete.
           type: array
           items: {type: string}
+        expendable:
+          description: by ID.
+          type: array
+          items: {$ref: '#/components/schemas/ExpendableVolume'}
         volumes:
           description: by ID; unlisted volumes are left unchanged.
           type: array
@@ -9124,7 +9167,7 @@ components:
           description: the host of the app's primary URL; empty if this one serves the app.
           type: string
     Checkout:
-      description: A Checkout is the commit that was checked out in the directory of a release. The user's machine reports it, so unlike `Release.commit`, it's only for people to read, and decides nothing. The zero value means that it's unknown.
+      description: A Checkout is the commit that was checked out in the directory of a release. The user's machine reports it, so it can prevent mistakes, but grants nothing. The zero value means that it's unknown.
       type: object
       properties:
         commit:
@@ -9136,6 +9179,16 @@ components:
         modified:
           description: files that Git tracks had uncommitted changes.
           type: boolean
+        commit_time:
+          description: in seconds since 1970.
+          type: integer
+          format: int64
+        origin:
+          description: the last part of the URL of the Git remote origin, such as shop.
+          type: string
+        path:
+          description: 'of the directory in the repository; empty: the top.'
+          type: string
     ClosedPort:
       description: A ClosedPort is a port of an app on which an instance accepts no connections from outside.
       type: object
@@ -9869,6 +9922,42 @@ components:
           description: when the wait ends at the latest.
           type: string
           format: date-time
+    Deletion:
+      description: A Deletion says that a user has deleted a volume whose data is still kept. The volume is set aside, and only the list of kept data shows it. Nothing can mount it.
+      type: object
+      required: [store_id]
+      properties:
+        expires_at:
+          description: 'zero: never, because the record comes from a backup of the brain.'
+          type: string
+          format: date-time
+        store_id:
+          description: of the brain's store at the deletion.
+          type: string
+        editors:
+          description: '`editors` identifies the users and tokens that could read the data. The name of its project may be given to other people later.'
+          type: array
+          items: {type: string}
+        fork_of:
+          description: the parent, if the volume was in a fork.
+          type: string
+        developer_id:
+          description: as in that Fork.
+          type: string
+        database:
+          description: what can run on the data, if it was a managed database's.
+          $ref: '#/components/schemas/DatabaseBackup'
+        was_kept:
+          description: other data had already taken its place.
+          type: boolean
+        before:
+          description: The volume gets these fields back.
+          $ref: '#/components/schemas/VolumeKey'
+        compose_name:
+          description: such as shop_data.
+          type: string
+        backups: {$ref: '#/components/schemas/VolumeBackupPlan'}
+        replaced: {$ref: '#/components/schemas/ReplacedVolume'}
     DeployPlan:
       description: A DeployPlan describes the changes that a deploy would make.
       type: object
@@ -9919,6 +10008,9 @@ components:
           additionalProperties: {type: string}
         reset:
           description: undo the settings that were made by hand.
+          type: boolean
+        new_project:
+          description: refuse the deploy if the project has more than databases and variables.
           type: boolean
     DeployStep:
       description: A DeployStep is the action that a deploy would take for an app.
@@ -10357,6 +10449,24 @@ components:
           description: the number of the last line, once `log_done` is set; 0 if the log is empty.
           type: integer
           format: int64
+    ExpendableVolume:
+      description: An ExpendableVolume is a deleted volume that its cell may delete for good when the disk is short of room.
+      type: object
+      required: [id, key, project, deleted_at]
+      properties:
+        id:
+          description: The unique ID.
+          type: string
+        key:
+          description: the name for its directory, so that a brain without records can tell it from its successor.
+          $ref: '#/components/schemas/VolumeKey'
+        project:
+          description: for a fork, its parent.
+          type: string
+        deleted_at:
+          description: the oldest of a project gives way first.
+          type: string
+          format: date-time
     Explanation:
       description: An Explanation gives the reasons for the state of an app, a task or a cell, as 'ltc explain' does.
       type: object
@@ -10473,11 +10583,12 @@ components:
         FindingState is the severity of a Finding.
 
         - `ok`
+        - `note`: a risk or a gap that may be intended.
         - `unknown`: the check could not run; Message says why.
         - `warning`: works, but will cause trouble later or reduces performance.
         - `broken`
       type: string
-      enum: [ok, unknown, warning, broken]
+      enum: [ok, note, unknown, warning, broken]
     Firewall:
       description: Firewall is the state of the firewalls on a machine that aren't Lattice's own.
       type: object
@@ -10608,12 +10719,15 @@ components:
           description: 'when the fork is deleted with its data; zero: never.'
           type: string
           format: date-time
+        fixed_expiry:
+          description: '`fixed_expiry` means that somebody has chosen `expires_at`. Otherwise, each use of the fork postpones it.'
+          type: boolean
         basic_auth:
           description: '`basic_auth` protects all routes, before any password of their own. It has the form of `RouteOptions.basic_auth`. It''s empty for a public fork.'
           type: array
           items: {type: string}
         replaced_secrets:
-          description: the sorted keys of `ForkSettings.secrets`; deploys leave these alone.
+          description: '`replaced_secrets` has the sorted keys of `ForkSettings.secrets`, and the secrets that had a copy of a credential which differs in the fork. Deploys leave these alone.'
           type: array
           items: {type: string}
         data:
@@ -10633,7 +10747,7 @@ components:
       type: object
       properties:
         ttl:
-          description: 'from now until the fork expires; 0: never; 7 days by default.'
+          description: 'from now until the fork expires, even if it''s in use; 0: never.'
           type: string
           examples: [1m30s]
         public:
@@ -10643,6 +10757,9 @@ components:
           description: its outgoing connections; by default, those in the parent's settings for forks.
           type: array
           items: {type: string, examples: ['public:443/tcp', 10.1.0.0/16]}
+        default_ttl:
+          description: it expires 7 days after its last use, like a new fork without a TTL.
+          type: boolean
         new_password:
           description: replace its password, and end its visitors' logins.
           type: boolean
@@ -10689,7 +10806,7 @@ components:
           description: '`dev` asks for the caller''s dev fork, which is only created if they have none. Otherwise, it lasts for at least 7 more days. The brain names it, so all other fields must be empty. The parent need not have apps yet.'
           type: boolean
         ttl:
-          description: 'from now until the fork expires; 0: never; 7 days by default.'
+          description: 'from now until the fork expires, even if it''s in use; 0: never.'
           type: string
           examples: [1m30s]
         public:
@@ -10699,6 +10816,9 @@ components:
           description: its outgoing connections; by default, those in the parent's settings for forks.
           type: array
           items: {type: string, examples: ['public:443/tcp', 10.1.0.0/16]}
+        default_ttl:
+          description: it expires 7 days after its last use, like a new fork without a TTL.
+          type: boolean
         new_password:
           description: replace its password, and end its visitors' logins.
           type: boolean
@@ -10716,6 +10836,10 @@ components:
       properties:
         variables:
           description: '`variables` has the sorted names of the variables that differ in forks. The brain keeps their values elsewhere.'
+          type: array
+          items: {type: string}
+        share:
+          description: '`share` names the variables whose generated values forks keep, because the data needs them. Forks get new ones for all others.'
           type: array
           items: {type: string}
         secrets:
@@ -10759,6 +10883,10 @@ components:
           type: array
           items: {$ref: '#/components/schemas/AppCommand'}
         skip:
+          description: replaces the list.
+          type: array
+          items: {type: string}
+        share:
           description: replaces the list.
           type: array
           items: {type: string}
@@ -10843,12 +10971,15 @@ components:
           description: 'when the fork is deleted with its data; zero: never.'
           type: string
           format: date-time
+        fixed_expiry:
+          description: '`fixed_expiry` means that somebody has chosen `expires_at`. Otherwise, each use of the fork postpones it.'
+          type: boolean
         basic_auth:
           description: '`basic_auth` protects all routes, before any password of their own. It has the form of `RouteOptions.basic_auth`. It''s empty for a public fork.'
           type: array
           items: {type: string}
         replaced_secrets:
-          description: the sorted keys of `ForkSettings.secrets`; deploys leave these alone.
+          description: '`replaced_secrets` has the sorted keys of `ForkSettings.secrets`, and the secrets that had a copy of a credential which differs in the fork. Deploys leave these alone.'
           type: array
           items: {type: string}
         data:
@@ -10958,6 +11089,23 @@ components:
           type: boolean
         value:
           description: the current setting, in the flag's syntax.
+          type: string
+    GeneratedSecret:
+      description: A GeneratedSecret is a random value that Lattice has made for a template. Variables of the project contain it.
+      type: object
+      required: [generator, value, seed]
+      properties:
+        generator:
+          description: as in the template, such as password:32.
+          type: string
+        value:
+          description: as the project has it.
+          type: string
+        key:
+          description: what a token is signed with.
+          type: string
+        seed:
+          description: '`seed` and the name of a fork decide the fork''s value. So the data of a removed fork still fits when it''s brought back.'
           type: string
     GossipKeyRotation:
       description: A GossipKeyRotation is the result of replacing the gossip key.
@@ -11320,6 +11468,9 @@ components:
           description: the IP addresses that the host names of apps should resolve to.
           type: array
           items: {type: string}
+        local_only:
+          description: '`local_only` means that other machines can reach neither the API nor the apps. The setting `bind` changes that.'
+          type: boolean
         protocol:
           description: '`protocol` is the protocol number of the brain''s version.'
           $ref: '#/components/schemas/PeerProtocol'
@@ -11657,7 +11808,7 @@ components:
           description: the token is for a brain.
           type: boolean
     KeptData:
-      description: KeptData is data that no app uses any more. It stays until a user deletes it.
+      description: KeptData is data that no app uses any more. It stays until a user deletes it for good, or until `expires_at`.
       type: object
       required: [name, owner, from, origin, way_back, delete]
       properties:
@@ -11682,8 +11833,16 @@ components:
           type: integer
           format: int64
         image:
-          description: of the database's version that has written it, after `version_change`.
+          description: of the database's version that has written it, after `version_change` or `deletion`.
           type: string
+        expires_at:
+          description: These are only set after `deletion`. it goes earlier if its project's quota or the disk needs the room.
+          type: string
+          format: date-time
+        volume_ids:
+          description: of the volumes that `way_back` brings back, beginning with this one.
+          type: array
+          items: {type: string}
         way_back:
           description: it has no command if there is none, and its effect is then a sentence of advice.
           $ref: '#/components/schemas/Remedy'
@@ -11700,8 +11859,9 @@ components:
         - `rollback`: to a snapshot.
         - `failover`: or the restore of a lost volume that has turned up again.
         - `removal`: of its app.
+        - `deletion`: of the volume, or of its database, project or fork.
       type: string
-      enum: [restore, version_change, import, rollback, failover, removal]
+      enum: [restore, version_change, import, rollback, failover, removal, deletion]
     Keyring:
       description: A Keyring has the encryption keys for gossip (AES-256). The first key encrypts; all keys decrypt.
       type: object
@@ -12802,6 +12962,9 @@ components:
         ca:
           description: the cluster's `ca` certificate (PEM), with which other programs can verify the brain.
           type: string
+        note:
+          description: '`note` says that the token has opened the cluster to other machines. It is empty if the cluster was open already.'
+          type: string
     NewNamedToken:
       description: A NewNamedToken is a named token with its secret, which can't be retrieved again.
       type: object
@@ -13338,9 +13501,15 @@ components:
           description: '`passthrough` applies to the ports of the HTTP router. The app gets all connections unchanged, except connections for hosts that have a route, and no other app can have the port.'
           type: boolean
         address:
-          description: '`address` limits the route to a single address of the routers'' machines, such as 127.0.0.1. Routers without that address don''t open the port. The zero value means all addresses.'
+          description: '`address` limits the route to a single address of the routers'' machines, such as 127.0.0.1. Routers without that address don''t open the port. The zero value means all addresses, but see `local_by_default`.'
           type: string
           examples: [10.0.0.7]
+        all_addresses:
+          description: '`all_addresses` stands for the address 0.0.0.0: the user has asked to open the port to the network, whatever is behind it.'
+          type: boolean
+        local_by_default:
+          description: '`local_by_default` means that the user has named no address, and that Lattice has chosen 127.0.0.1. It does so for a new port of a database, and for a port that would begin to bypass the password or the allow list of a route.'
+          type: boolean
         sni:
           description: '`sni` selects TLS connections by the server name that the client requests, in lower case; "*.x.y" matches all names below x.y. Routes with different names can share a port. Empty: all connections of the port.'
           type: string
@@ -13437,7 +13606,7 @@ components:
           description: need not match a pattern, or exist in a repository.
           type: string
         ttl:
-          description: 'from now until the preview expires; 0: 7 days.'
+          description: 'from now until the preview expires; 0: 7 days after its last use.'
           type: string
           examples: [1m30s]
         needs_apps:
@@ -13560,6 +13729,10 @@ components:
           description: '`directories` records where the directories in the project''s Compose files have their data. The brain updates the list as services change.'
           type: array
           items: {$ref: '#/components/schemas/DirectoryUse'}
+        removed_apps:
+          description: '`removed_apps` records the apps from files that have been removed, newest last. The brain updates the list.'
+          type: array
+          items: {$ref: '#/components/schemas/RemovedApp'}
         fork:
           description: nil unless the project is a fork.
           $ref: '#/components/schemas/Fork'
@@ -13690,6 +13863,10 @@ components:
           description: who has removed a variable that wasn't set again, by name.
           type: object
           additionalProperties: {$ref: '#/components/schemas/Variable'}
+        generated:
+          description: the parts of `values` that forks get anew.
+          type: array
+          items: {$ref: '#/components/schemas/GeneratedSecret'}
         provided:
           description: '`provided` has the values that Lattice gives to deploys, such as LATTICE_URL_WEB. They are never stored.'
           type: object
@@ -14050,7 +14227,7 @@ components:
           description: the first line of the commit's message.
           type: string
         checkout:
-          description: of a release from a user's directory, or with an earlier release's code.
+          description: the commit of the code, if that is known.
           $ref: '#/components/schemas/Checkout'
         state: {$ref: '#/components/schemas/ReleaseState'}
         error:
@@ -14383,6 +14560,43 @@ components:
           items: {$ref: '#/components/schemas/Variable'}
         unset:
           description: the sorted names of the variables that are known to have no value.
+          type: array
+          items: {type: string}
+    RemovedApp:
+      description: 'A RemovedApp is what a project remembers of an app that came from a file, until an app of that name exists again. With it, ''compose down'' and ''up'' are held to the rules of an update: no protection is lost, and no data is left behind.'
+      type: object
+      required: [name, image]
+      properties:
+        name:
+          description: the app's unique name.
+          type: string
+        set:
+          description: as in `App.set`.
+          type: string
+        image:
+          description: to recognize the app under another name.
+          type: string
+        host_label:
+          description: as in App.
+          type: string
+        ports:
+          description: as in Spec.
+          type: array
+          items: {type: integer}
+        routes:
+          description: without any options but the protections that no file had set.
+          type: array
+          items: {$ref: '#/components/schemas/Route'}
+        basic_auth:
+          description: as in AccessRules, unless a file had set it.
+          type: array
+          items: {type: string}
+        volumes:
+          description: those that it wrote to, except for anonymous ones and copies of directories.
+          type: array
+          items: {$ref: '#/components/schemas/Volume'}
+        image_volumes:
+          description: as in Spec.
           type: array
           items: {type: string}
     RemovedUser:
@@ -14747,7 +14961,7 @@ components:
           format: date-time
         data: {$ref: '#/components/schemas/RolloutData'}
         baseline:
-          description: zero if the new revision has a health check, and for a rollback.
+          description: zero for a rollback.
           $ref: '#/components/schemas/Baseline'
         down:
           description: '`down` lists the indexes of the instances that were down, while others were healthy, when the rollout began or `ignore_down` was set.'
@@ -14892,6 +15106,10 @@ components:
           description: As in `App`.
           type: array
           items: {$ref: '#/components/schemas/PortRoute'}
+        stand_ins:
+          description: '`stand_ins` is the result of App.StandIns.'
+          type: array
+          items: {$ref: '#/components/schemas/RoutedPort'}
         ports_closed:
           description: '`Status.ports_closed`.'
           type: boolean
@@ -15153,6 +15371,22 @@ components:
           description: The app's name.
           type: string
         certificate: {$ref: '#/components/schemas/HostCertificate'}
+    RoutedPort:
+      description: A RoutedPort says to which container port a route or a published port leads before an update, and afterwards.
+      type: object
+      properties:
+        from:
+          description: '`from` is the port before the update.'
+          type: integer
+        to:
+          description: '`to` is 0 for the primary port of an app that takes its ports from the image.'
+          type: integer
+        is_default:
+          description: '`is_default` is set for the default route. Nobody has asked for that, so it only counts if it has served HTTP.'
+          type: boolean
+        stands_in:
+          description: '`stands_in` is set if the old instances, which lack the port `to`, get its traffic at `from`.'
+          type: boolean
     RouterReport:
       description: A RouterReport is the state of a cell's router.
       type: object
@@ -15710,7 +15944,7 @@ components:
           type: [array, "null"]
           items: {type: string}
     Settings:
-      description: 'Settings are options of the whole cluster, by the names of their flags: domain, dashboard-host, api-allow, proxies, acme-url, acme-email, acme-ca, acme-dns, acme-dns-credentials and acme-dns-resolver. In a change, an empty value restores the default.'
+      description: 'Settings are options of the whole cluster, by the names of their flags: bind, domain, dashboard-host, api-allow, proxies, acme-url, acme-email, acme-ca, acme-dns, acme-dns-credentials and acme-dns-resolver. In a change, an empty value restores the default.'
       type: object
       additionalProperties: {type: string}
     SharedQuota:
@@ -16190,6 +16424,10 @@ components:
         as:
           description: '`as` is the unique name of an app in the same project, whose image, variables, secrets, services, files and network the task gets. A schedule looks them up at each run. The spec then needs a command and has no image, and a memory or disk limit of 0 stands for the app''s limit.'
           type: string
+        leave_data:
+          description: '`leave_data` has the paths or names of the volumes that belong to the instances of `as`, and that the task may run without. A new task or schedule is refused unless it lists all such volumes.'
+          type: array
+          items: {type: string}
         timeout:
           description: 'per attempt; 0: no limit.'
           type: string
@@ -16271,6 +16509,10 @@ components:
         as:
           description: '`as` is the unique name of an app in the same project, whose image, variables, secrets, services, files and network the task gets. A schedule looks them up at each run. The spec then needs a command and has no image, and a memory or disk limit of 0 stands for the app''s limit.'
           type: string
+        leave_data:
+          description: '`leave_data` has the paths or names of the volumes that belong to the instances of `as`, and that the task may run without. A new task or schedule is refused unless it lists all such volumes.'
+          type: array
+          items: {type: string}
         timeout:
           description: 'per attempt; 0: no limit.'
           type: string
@@ -16661,6 +16903,9 @@ components:
         of_fork:
           description: '`of_fork` marks a value that a fork has in place of its parent''s. It also wins over the files and the shell.'
           type: boolean
+        has_namesakes:
+          description: '`has_namesakes` is set with `of_fork` if apps have other values under the same name, which they keep.'
+          type: boolean
         repository:
           description: '`repository` is the URL of the repository with which the value was stored, if any. Until it is set again, only that repository''s files get it, and not through env_file.'
           type: string
@@ -16693,6 +16938,9 @@ components:
           type: boolean
         force:
           description: also add a variable that replaces the URL of a bound database.
+          type: boolean
+        unset_used:
+          description: also remove a variable that the project's files use without a default.
           type: boolean
     Volume:
       description: A Volume is a directory whose content outlives containers.
@@ -17247,13 +17495,16 @@ components:
           description: 'omitted: not backed up by itself.'
           $ref: '#/components/schemas/VolumeBackupPlan'
         replaced:
-          description: set if a restore has replaced the volume.
+          description: set if a restore has replaced the volume, or a user has deleted it.
           $ref: '#/components/schemas/ReplacedVolume'
+        deleted:
+          description: set while the data of a deleted volume is kept.
+          $ref: '#/components/schemas/Deletion'
         made:
           description: the cell has reported that the volume exists.
           type: boolean
         removing:
-          description: deleted by a user, and no longer part of any app.
+          description: its data is being deleted for good, and it is no longer part of any app.
           type: boolean
         apps:
           description: the names of the apps and tasks that have the volume.
@@ -17391,6 +17642,7 @@ components:
         - `schedule-callback`
         - `project-updates`
         - `invitation`
+        - `token`: a named token, such as CI's.
         - `fork-password`: its Owner is a user who has seen the password.
       type: string
-      enum: [ssh-key, join-token, log-drain, alert-receiver, task-callback, schedule, repository, app-updates, schedule-callback, project-updates, invitation, fork-password]
+      enum: [ssh-key, join-token, log-drain, alert-receiver, task-callback, schedule, repository, app-updates, schedule-callback, project-updates, invitation, token, fork-password]

@@ -27,7 +27,7 @@ type Deletion struct {
 
 	// The volume gets these fields back.
 	Before      VolumeKey         `json:"before,omitzero"`
-	ComposeName string            `json:"compose_name,omitempty"`
+	ComposeName string            `json:"compose_name,omitempty"` // such as shop_data
 	Backups     *VolumeBackupPlan `json:"backups,omitempty"`
 	Replaced    *ReplacedVolume   `json:"replaced,omitempty"`
 }
@@ -128,9 +128,9 @@ func keptDeleted(v VolumeStatus, all []VolumeStatus) KeptData {
 // An ExpendableVolume is a deleted volume that its cell may delete for good when the disk is short of room.
 type ExpendableVolume struct {
 	ID        string    `json:"id"`
-	Key       VolumeKey `json:"key"`     // the name for its directory, so that a brain without records can tell it from its successor
-	Project   string    `json:"project"` // for a fork, its parent
-	DeletedAt time.Time `json:"deleted_at"`
+	Key       VolumeKey `json:"key"`        // the name for its directory, so that a brain without records can tell it from its successor
+	Project   string    `json:"project"`    // for a fork, its parent
+	DeletedAt time.Time `json:"deleted_at"` // the oldest of a project gives way first
 }
 
 // protectedPercent is the part of a disk that the deleted data of all projects can keep, whatever other projects write.

@@ -10,8 +10,8 @@ const TokenGenerator = "jwt"
 
 // A GeneratedSecret is a random value that Lattice has made for a template. Variables of the project contain it.
 type GeneratedSecret struct {
-	Generator string `json:"generator"` // as in the template, such as password:32
-	Value     string `json:"value" secret:"value"`
+	Generator string `json:"generator"`                    // as in the template, such as password:32
+	Value     string `json:"value" secret:"value"`         // as the project has it
 	Key       string `json:"key,omitempty" secret:"value"` // what a token is signed with
 
 	// Seed and the name of a fork decide the fork's value. So the data of a removed fork still fits when it's brought back.

@@ -9,6 +9,7 @@ import (
 
 // A RoutedPort says to which container port a route or a published port leads before an update, and afterwards.
 type RoutedPort struct {
+	// From is the port before the update.
 	From int `json:"from"`
 
 	// To is 0 for the primary port of an app that takes its ports from the image.

@@ -90,14 +90,17 @@ func (r Renewal) isNeededByData(s app.GeneratedSecret, names []string) bool {
 }
 
 func (r Renewal) undecided(names []string) error {
-	share := []string{"fork", "settings", r.Parent.Name}
-	for _, name := range slices.Concat(r.Parent.Forks.Share, names) {
-		share = append(share, "--share", name)
+	// The option replaces the list, so the command repeats the names that are in it.
+	all := slices.Concat(r.Parent.Forks.Share, names)
+	share := app.NewRemedy("lets forks keep them", "fork", "settings", r.Parent.Name, "--share", all[0])
+	for _, name := range all[1:] {
+		share.Command = append(share.Command, "--share", name)
 	}
+
 	err := app.Conflict("the data of %s probably can't be used without %s, but forks get no generated secrets of their parent's: "+
 		"let them keep these, choose other values with 'ltc fork settings %[1]s --env %[3]s=VALUE', or fork without data",
 		r.Parent.Name, strings.Join(names, ", "), names[0])
-	return app.WithRemedies(err, app.NewRemedy("lets forks keep them", share...))
+	return app.WithRemedies(err, share)
 }
 
 // RenewalNotes names the variables that have new values in a fork, if it has data that may need the former ones.

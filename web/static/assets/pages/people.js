@@ -102,7 +102,8 @@ const InvitationLink = ({ invitation, done }) =>
   invitation &&
   html`<${ShownOnce} secret=${invitationLink(invitation)} done=${done}>
     Send this link to ${invitation.name} privately. It works once, until ${moment(invitation.invited_until)}, in a
-    browser or with <code>ltc login</code>${session.info.local_only && ', once you have opened the cluster on the Domains page'}:
+    browser or with
+    <code>ltc login</code>${session.info.local_only && ', once you have opened the cluster on the Domains page'}:
   <//>`;
 
 // ProjectAccess is the part of a project's settings that invites colleagues.
