@@ -24,9 +24,10 @@ func TestDescribeOrigin(t *testing.T) {
 
 func TestDescribeExpiry(t *testing.T) {
 	for want, f := range map[string]app.Fork{
-		"doesn't expire":    {Purpose: app.ForkManual},
-		"delete its branch": {Purpose: app.ForkPreview},
-		"with its data in":  {Purpose: app.ForkPreview, ExpiresAt: time.Now().Add(time.Hour)},
+		"doesn't expire":     {Purpose: app.ForkManual},
+		"delete its branch":  {Purpose: app.ForkPreview},
+		"with its data in":   {Purpose: app.ForkPreview, ExpiresAt: time.Now().Add(time.Hour), FixedExpiry: true},
+		"7 days without use": {Purpose: app.ForkPreview, ExpiresAt: time.Now().Add(time.Hour)},
 	} {
 		if got := describeExpiry(f); !strings.Contains(got, want) {
 			t.Errorf("got %q, want it to contain %q", got, want)

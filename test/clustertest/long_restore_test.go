@@ -45,7 +45,7 @@ func watchLongRestore(t *testing.T, as, name string) {
 		t.Errorf("got the explanation %+v", e)
 	}
 	for _, f := range must(gather.Findings(ctx, c.Client, must(c.Info(ctx))(t), "ltc", ""))(t) {
-		if f.State != app.FindingOK && f.Loss == nil && strings.Contains(f.Check+f.Message, name) {
+		if f.State != app.FindingOK && f.State != app.FindingNote && strings.Contains(f.Check+f.Message, name) {
 			t.Errorf("got the finding %+v", f)
 		}
 	}
