@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
@@ -105,8 +106,9 @@ func TestReserve(t *testing.T) {
 
 		a, err := n.Reserve("a", "app", []int{80, 81, 80})
 		check(t, err)
-		if got := fmt.Sprint(a.IP, a.Ports); got != "10.9.8.2 [{80 7000} {81 7002} {80 7003}]" {
-			t.Errorf("got %s", got)
+		want := []app.PortMapping{{Container: 80, Host: 7000}, {Container: 81, Host: 7002}, {Container: 80, Host: 7003}}
+		if a.IP.String() != "10.9.8.2" || !slices.Equal(a.Ports, want) {
+			t.Errorf("got %v and %v", a.IP, a.Ports)
 		}
 		if _, err := n.Reserve("a", "app", nil); !errors.Is(err, app.ErrExists) {
 			t.Errorf("second attachment for one container: %v", err)
