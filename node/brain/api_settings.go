@@ -68,8 +68,12 @@ func (s settingsAPI) Change(changes api.Settings, client string) (next api.Setti
 	if cfg.Domain != l.cfg.Domain && diskspace.Measure(l.dir).Free < roomForNewDomain {
 		return nil, nil, app.DiskFull("the brain's disk is too full to save a CA for the new domain, so nothing was changed: free up some space")
 	}
-	if err := l.setOptions(changes); err != nil {
-		return nil, nil, err
+
+	// A change of only the binding needs no room in the store.
+	if len(changes) > 0 {
+		if err := l.setOptions(changes); err != nil {
+			return nil, nil, err
+		}
 	}
 	if err := l.binding.set(binding.OpenFor(cfg.NetworkNeed())); err != nil {
 		return nil, nil, err

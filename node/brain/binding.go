@@ -15,10 +15,8 @@ import (
 	"lattice/node/host/address"
 	"lattice/node/host/systemd"
 	"lattice/node/replica/quorum"
+	"lattice/node/replica/state"
 )
-
-// bindingFile is in the brain's directory, so that a cluster is no more open after a restore than before.
-const bindingFile = "bind.json"
 
 // A binding keeps the filter of all the process's ports in step with its config.Binding. It is safe for concurrent use.
 type binding struct {
@@ -27,14 +25,15 @@ type binding struct {
 	filter   netstack.Filter
 	log      *slog.Logger
 
-	mu      sync.Mutex // guards what follows
-	current config.Binding
+	mu        sync.Mutex // guards what follows
+	current   config.Binding
+	isUnsaved bool // current is only in effect until the process ends
 }
 
 // openBinding decides who may connect, and makes cfg open its ports accordingly. The caller has locked the data directory.
 func openBinding(cfg *config.BrainConfig, hasCell bool, log *slog.Logger) (*binding, error) {
 	dir := brainDir(cfg.Common)
-	b := &binding{file: filepath.Join(dir, bindingFile), floating: cfg.Router.FloatingAddresses, log: log}
+	b := &binding{file: filepath.Join(dir, state.BindingFile), floating: cfg.Router.FloatingAddresses, log: log}
 
 	var saved config.Binding
 	err := atomicfile.ReadJSON(b.file, &saved)
@@ -123,20 +122,28 @@ func (b *binding) openFor(need string) (note string, err error) {
 	return "Other machines can now reach this cluster and its apps, because " + need + " needs that.", nil
 }
 
-// change is set for a caller that holds b.mu. After an error, the former binding is in effect.
+// change is set for a caller that holds b.mu. After an error, the former binding is in effect, except that a full disk doesn't
+// keep the cluster from being closed.
 func (b *binding) change(next config.Binding) error {
 	before := b.current
-	if next == before {
+	if next == before && !b.isUnsaved {
 		return nil
 	}
-	if err := b.save(next); err != nil {
-		return err
+	saveErr := b.save(next)
+	if saveErr != nil && !next.IsLocal() {
+		return app.DiskFull("nothing was changed, because Lattice can't %v: free up some space, and try again", saveErr)
 	}
 
 	b.current = next
 	if err := b.applyFilter(); err != nil {
 		b.current = before
 		return errors.Join(err, b.applyFilter(), b.save(before))
+	}
+
+	b.isUnsaved = saveErr != nil
+	if b.isUnsaved {
+		return app.DiskFull("the cluster is closed, but only until Lattice restarts, because it can't %v: free up some space, and try again",
+			saveErr)
 	}
 	return nil
 }

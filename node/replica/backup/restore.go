@@ -96,10 +96,8 @@ func RestoreWith(cfg config.Common, r io.Reader, replace bool, prepare func(*sto
 		return RestoreResult{}, err
 	}
 
-	if token, err := os.ReadFile(filepath.Join(dir, quorum.JoinedFile)); err == nil { // so that the same command still starts it
-		if err := atomicfile.WriteFile(filepath.Join(fresh, quorum.JoinedFile), token); err != nil {
-			return RestoreResult{}, err
-		}
+	if err := keepMachineFiles(dir, fresh); err != nil {
+		return RestoreResult{}, err
 	}
 	if entries, _ := os.ReadDir(dir); len(entries) > 0 { // also without a store, which may have been moved away
 		done.PreviousDir = dir + ".before-" + time.Now().UTC().Format("20060102T150405")
@@ -108,6 +106,21 @@ func RestoreWith(cfg config.Common, r io.Reader, replace bool, prepare func(*sto
 		err = os.Rename(fresh, dir)
 	}
 	return done, errors.Join(err, atomicfile.SyncDir(cfg.DataDir))
+}
+
+// keepMachineFiles copies the files that are about this machine from the brain in dir to fresh. So the same command still starts
+// the brain, and a restore doesn't open a cluster that has been closed since the backup.
+func keepMachineFiles(dir, fresh string) error {
+	for _, name := range []string{quorum.JoinedFile, state.BindingFile} {
+		content, err := os.ReadFile(filepath.Join(dir, name))
+		if err != nil {
+			continue
+		}
+		if err := atomicfile.WriteFile(filepath.Join(fresh, name), content); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // prepareStore makes the store in fresh ready to replace the brain in dir.

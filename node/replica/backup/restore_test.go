@@ -176,3 +176,24 @@ func TestOldBackupsAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoreOpensNoCluster(t *testing.T) {
+	cfg, _ := newBrainDir(t)
+	bindingIn := func(dataDir string) string { return filepath.Join(dataDir, "brain", state.BindingFile) }
+	if err := os.WriteFile(bindingIn(cfg.DataDir), []byte("the backup's"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	saved := backupOf(t, cfg)
+	if err := os.WriteFile(bindingIn(cfg.DataDir), []byte("the machine's"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	for dataDir, want := range map[string]string{cfg.DataDir: "the machine's", t.TempDir(): "the backup's"} {
+		if _, err := Restore(config.Common{DataDir: dataDir}, bytes.NewReader(saved), true); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := os.ReadFile(bindingIn(dataDir)); string(got) != want {
+			t.Errorf("got %q and %v, want %s binding", got, err, want)
+		}
+	}
+}
