@@ -77,14 +77,14 @@ func (a App) LocalPortNotes() (notes []string) {
 			continue
 		}
 
-		reason := "so that it doesn't bypass a password or an allow list"
+		reason := "since it would have bypassed a password or an allow list"
 		if a.leadsToDatabase(r) {
 			reason = "because it's a database's"
 		}
 		open := r.Plain()
 		open.AllAddresses = true
 		notes = append(notes, fmt.Sprintf("%s: port %d is closed to the network, %s: to open it, %s",
-			a.Name, a.targetOf(r), reason, a.howToPublish(open)))
+			a.Name, cmp.Or(r.ExternalPort, a.targetOf(r)), reason, a.howToPublish(open)))
 	}
 	return notes
 }

@@ -241,7 +241,7 @@ func (r *resolver) readServiceFile(entry types.EnvFile, lookup lookupFunc) (map[
 	case needsStandIn && !hasStandIn:
 		return nil, err
 	case needsStandIn:
-		r.notes = append(r.notes, message{text: fmt.Sprintf("there is no %s, so the project's variables take its place", name)})
+		r.notes = append(r.notes, message{text: fmt.Sprintf("the deploy has no %s, so the project's variables take its place", name)})
 	case name != dotEnv:
 		return f.values, nil
 	}
