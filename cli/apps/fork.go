@@ -308,6 +308,7 @@ URLs, and the volumes that the parent doesn't have. Its apps are down meanwhile.
 				return err
 			}
 		}
+		defer st.WatchDeletions(ctx, c, f.Name)()
 		if _, err := c.RefreshFork(ctx, f.Name, source); err != nil {
 			return err
 		}

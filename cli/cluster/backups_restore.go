@@ -192,6 +192,9 @@ func undoRestore(ctx context.Context, st *cmdutil.Streams, names []string) error
 		return fmt.Errorf("bring back %s: %w", strings.Join(names, ", "), err)
 	}
 	st.Success(strings.Join(names, "\n"), "The data of %s is back in its place.", strings.Join(names, ", "))
+	if result.Warning != "" {
+		st.Warn("%s", result.Warning)
+	}
 	printUndo(st, result)
 	return nil
 }

@@ -38,22 +38,32 @@ func (m *Manager) Create(ctx context.Context, parent string, r app.ForkRequest) 
 	if r.Dev {
 		return m.provideDevFork(ctx, parent, r)
 	}
-	return m.add(ctx, parent, r)
+
+	s, err := m.add(ctx, parent, r)
+	if _, hasRemedies := errors.AsType[*app.RemedyError](err); errors.Is(err, app.ErrExists) && !hasRemedies {
+		err = app.WithRemedies(err, app.NewRemedy("shows the names in use", "project", "list"))
+	}
+	return s, err
 }
 
 // add creates the fork that r names. The principal of ctx is an editor of parent.
 func (m *Manager) add(ctx context.Context, parent string, r app.ForkRequest) (app.ForkStatus, error) {
-	who := app.PrincipalFromContext(ctx)
-	name, err := fork.Name(who, parent, r.Name)
+	name, err := fork.Name(app.PrincipalFromContext(ctx), parent, r.Name)
 	if err != nil {
 		return app.ForkStatus{}, err
 	}
+	r.Name = name
+	return m.addAs(ctx, parent, r, nil)
+}
+
+// addAs is add for a name that the principal may give. back is nil unless the fork is for kept data.
+func (m *Manager) addAs(ctx context.Context, parent string, r app.ForkRequest, back *revival) (app.ForkStatus, error) {
+	who, name := app.PrincipalFromContext(ctx), r.Name
 	if err := validate(r); err != nil {
 		return app.ForkStatus{}, err
 	}
 
-	rec := record{Password: newPassword(), KnownTo: []app.Owner{}, StoreID: m.cfg.StoreID}
-	r.Name = name
+	rec := record{Password: newPassword(), KnownTo: []app.Owner{}, StoreID: m.cfg.StoreID, Revival: back}
 	o, err := m.prepare(ctx, newProject(m.cfg.Scheduler.Project(parent), who, r, rec.Password, time.Now().UTC()))
 	if err != nil {
 		return app.ForkStatus{}, err
@@ -285,6 +295,9 @@ func (m *Manager) create(ctx context.Context, o order) error {
 	if err := m.copyReleases(ctx, o); err != nil {
 		return err
 	}
+	if rec, _ := m.records.Get(name); rec.Revival != nil {
+		return m.leaveStopped(ctx, name, *rec.Revival, apps)
+	}
 	return m.finish(ctx, o, apps, true)
 }
 
@@ -388,6 +401,7 @@ func (m *Manager) finish(ctx context.Context, o order, apps []app.App, hasSuccee
 	err := m.editRecord(name, func(rec *record) {
 		rec.Complete = true
 		rec.Saved = nil
+		rec.Revival = nil
 	})
 	if err != nil {
 		return err

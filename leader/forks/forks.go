@@ -81,6 +81,8 @@ type record struct {
 	// Starting has the apps to start, if nothing else is left of a creation or a refresh. A new leader then finishes that.
 	Starting []string `json:"starting,omitempty"`
 
+	Revival *revival `json:"revival,omitempty"`
+
 	Error string `json:"error,omitempty" secret:"value"` // the details of app.Fork.Error, which may quote data
 }
 

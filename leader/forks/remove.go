@@ -114,6 +114,7 @@ func remains(p app.Project) app.Project {
 		return app.Project{Name: p.Name}
 	}
 	f := app.Fork{Parent: p.Fork.Parent, Purpose: app.ForkManual, State: app.ForkRemoved, ExpiresAt: time.Now().UTC()}
+	f.Source.Empty = p.Fork.Source.Empty // such a fork must not come back with the parent's secrets
 	return app.Project{Name: p.Name, Egress: &app.Egress{}, Fork: &f}
 }
 
@@ -124,11 +125,16 @@ func (m *Manager) FreeName(ctx context.Context, name string) error {
 	}
 	defer m.requests.Unlock()
 
+	f := m.cfg.Scheduler.Project(name).Fork
 	switch who := app.PrincipalFromContext(ctx); {
 	case !who.CanEdit() || !who.HasAllProjects():
 		return app.Forbidden("%s only has access to %s, and can't free a name for others: ask an admin", who.Name, who.ProjectsText())
-	case !m.cfg.Scheduler.Project(name).Fork.IsRemoved():
-		return fmt.Errorf("removed fork %.100q %w", name, app.ErrNotFound)
+	case f == nil:
+		return app.WithRemedies(fmt.Errorf("removed fork %.100q %w", name, app.ErrNotFound),
+			app.NewRemedy("shows the names in use", "project", "list"))
+	case !f.IsRemoved():
+		return app.WithRemedies(app.Conflict("the fork %s still exists, and its name can only be freed once it's gone", name),
+			app.NewRemedy("removes it", "fork", "remove", name))
 	}
 	return m.free(ctx, name)
 }

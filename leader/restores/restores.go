@@ -19,9 +19,13 @@ type Restorer struct {
 	Scheduler *scheduler.Scheduler
 	Backups   *volumetransfer.Backups
 	Databases *databases.Manager
+	Forks     func() Forks
+}
 
-	// MakePlaceFor is forks.Manager.MakePlaceFor.
-	MakePlaceFor func(context.Context, app.StoredVolume) (isNew bool, err error)
+// Forks is the part of forks.Manager that brings removed forks back.
+type Forks interface {
+	MakePlaces(ctx context.Context, deleted []app.StoredVolume) error
+	Reopen(ctx context.Context, keys []app.VolumeKey) (differences string, err error)
 }
 
 // Restore implements server.Restores. Lost volumes come back one at a time, so their apps can't be checked yet.
@@ -63,6 +67,9 @@ func restoredKeys(all []app.VolumeBackup, req api.VolumeRestoreRequest) (keys []
 // Resume does the last steps of a restore whose leader stopped after it had filled the volumes.
 func (r Restorer) Resume(ctx context.Context, keys []app.VolumeKey) error {
 	if err := r.Databases.ResumeRestore(ctx, keys); err != nil {
+		return err
+	}
+	if _, err := r.Forks().Reopen(ctx, keys); err != nil {
 		return err
 	}
 	return r.Check(ctx, keys)

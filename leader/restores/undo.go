@@ -2,7 +2,10 @@ package restores
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
+	"sync"
 
 	"lattice/api/server"
 	"lattice/app"
@@ -27,20 +30,26 @@ func (r Restorer) Undo(ctx context.Context, ids []string, check server.AppCheck)
 	if err != nil {
 		return result, err
 	}
-	newForks, err := r.makePlacesFor(ctx, deleted)
+	release, err := r.hold(deleted)
 	if err != nil {
 		return result, err
+	}
+	defer release()
+
+	if err := r.Forks().MakePlaces(ctx, deleted); err != nil {
+		return result, referToAdmin(err)
 	}
 	if err := operations.ClaimNow(ctx); err != nil {
 		return result, err
 	}
 
-	err = r.Databases.Restore(ctx, databases, check, func(targets map[string]app.VolumeKey) (err error) {
+	err = r.Databases.Restore(ctx, databases, allowingImagesOf(databases, check), func(targets map[string]app.VolumeKey) (err error) {
+		release() // UndoRestore holds them itself
 		result, err = r.Backups.UndoRestore(ctx, ids, targets)
 		return err
 	})
 	if err != nil {
-		return result, err
+		return result, referToAdmin(err)
 	}
 
 	var keys []app.VolumeKey
@@ -48,12 +57,9 @@ func (r Restorer) Undo(ctx context.Context, ids []string, check server.AppCheck)
 		if slices.Contains(ids, v.ID) {
 			keys = append(keys, v.VolumeKey)
 		}
-
-		// The empty volumes of a fork that was only created for this data aren't worth keeping.
-		i := slices.Index(result.Kept, v.VolumeKey.String())
-		if i >= 0 && newForks[app.ProjectOf(v.Owner())] && r.Scheduler.Volumes().RemoveVolume(ctx, v.ID) == nil {
-			result.Kept = slices.Delete(result.Kept, i, i+1)
-		}
+	}
+	if result.Warning, err = r.Forks().Reopen(ctx, keys); err != nil {
+		return result, err
 	}
 
 	switched := r.watchSwitches(keys)
@@ -83,17 +89,43 @@ func (r Restorer) databasesIn(deleted []app.StoredVolume) (all []app.VolumeBacku
 	return all, nil
 }
 
-// makePlacesFor returns the names of the forks that it has created again for deleted volumes.
-func (r Restorer) makePlacesFor(ctx context.Context, deleted []app.StoredVolume) (map[string]bool, error) {
-	newForks := map[string]bool{}
+// hold keeps deleted volumes from expiring or giving way while their places are being made. release may be called twice.
+func (r Restorer) hold(deleted []app.StoredVolume) (release func(), err error) {
+	var releases []func()
+	release = sync.OnceFunc(func() {
+		for _, f := range releases {
+			f()
+		}
+	})
+
 	for _, v := range deleted {
-		isNew, err := r.MakePlaceFor(ctx, v)
+		f, err := r.Scheduler.Volumes().Hold(v.ID, "is being brought back")
 		if err != nil {
+			release()
 			return nil, err
 		}
-		if isNew {
-			newForks[app.ProjectOf(v.Owner())] = true
-		}
+		releases = append(releases, f)
 	}
-	return newForks, nil
+	return release, nil
+}
+
+// allowingImagesOf returns a check that lets deleted databases have their images again, as an update lets an app keep its image.
+func allowingImagesOf(deleted []app.VolumeBackup, check server.AppCheck) server.AppCheck {
+	return func(before, after app.App) error {
+		for _, b := range deleted {
+			hadImage := after.Image == b.Database.Image || after.Image == b.Database.Image+"@"+b.Database.Digest
+			if after.Name == b.Volume.App && hadImage {
+				before.Image = after.Image
+			}
+		}
+		return check(before, after)
+	}
+}
+
+// referToAdmin adds the way out to a refusal.
+func referToAdmin(err error) error {
+	if errors.Is(err, app.ErrForbidden) {
+		return fmt.Errorf("%w\nAn admin can run the same command", err)
+	}
+	return err
 }

@@ -92,6 +92,6 @@ func (l *leader) checkVolumeBackups() []app.Finding {
 // restorer must be called after the backups and the databases are open.
 func (l *leader) restorer() restores.Restorer {
 	// The forks are opened after the first restorer is made.
-	makePlaceFor := func(ctx context.Context, v app.StoredVolume) (bool, error) { return l.forks.MakePlaceFor(ctx, v) }
-	return restores.Restorer{Scheduler: l.sched, Backups: l.backups, Databases: l.databases, MakePlaceFor: makePlaceFor}
+	forks := func() restores.Forks { return l.forks }
+	return restores.Restorer{Scheduler: l.sched, Backups: l.backups, Databases: l.databases, Forks: forks}
 }

@@ -57,7 +57,7 @@ func (vc *Controller) AddForked(ctx context.Context, p app.Project, made []app.S
 	defer vc.cfg.WriteMu.Unlock()
 
 	vc.cfg.Mu.Lock()
-	c, err := vc.state.forkChange(p, made)
+	c, err := vc.state.forkChange(p, made, vc.knownDatabases())
 	vc.cfg.Mu.Unlock()
 	if err != nil {
 		return err
@@ -66,6 +66,11 @@ func (vc *Controller) AddForked(ctx context.Context, p app.Project, made []app.S
 		return err
 	}
 
+	for _, v := range c.PutVolumes {
+		if v.IsDeleted() {
+			vc.cfg.EmitEvent(RemovedEvent(ctx, v))
+		}
+	}
 	for _, v := range made {
 		e := volumeEvent(app.EventVolumeCreated, v.VolumeKey, v.Cell, "volume %s was forked on cell %s", v.VolumeKey, v.Cell)
 		e.Actor = app.ActorFromContext(ctx)
@@ -75,7 +80,7 @@ func (vc *Controller) AddForked(ctx context.Context, p app.Project, made []app.S
 	return nil
 }
 
-func (s *State) forkChange(p app.Project, made []app.StoredVolume) (c app.StoreChange, err error) {
+func (s *State) forkChange(p app.Project, made []app.StoredVolume, databases Databases) (c app.StoreChange, err error) {
 	if f := s.project(p.Name).Fork; f == nil || (f.State != app.ForkCreating && f.State != app.ForkRefreshing) {
 		return c, app.Conflict("the fork %s was changed or removed in the meantime", p.Name)
 	}
@@ -95,8 +100,7 @@ func (s *State) forkChange(p app.Project, made []app.StoredVolume) (c app.StoreC
 		if s.held[old.ID] != "" || s.moves[old.ID] != "" {
 			return c, app.Conflict("volume %s is being moved or restored: try again when that's done", old.VolumeKey)
 		}
-		old.Removing = true
-		c.PutVolumes = append(c.PutVolumes, old)
+		c.PutVolumes = append(c.PutVolumes, s.afterRefresh(old, databases, time.Now()))
 	}
 	return c, nil
 }

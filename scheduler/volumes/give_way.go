@@ -25,6 +25,8 @@ type room struct{ volumes, mb int }
 
 func (r room) plus(o room) room { return room{r.volumes + o.volumes, r.mb + o.mb} }
 
+func (r room) minus(o room) room { return room{r.volumes - o.volumes, r.mb - o.mb} }
+
 func (r room) exceeds(q app.Quota) bool {
 	isOver := func(limit *int, used int) bool { return limit != nil && used > *limit }
 	return isOver(q.Volumes, r.volumes) || isOver(q.VolumeMB, r.mb)
@@ -33,7 +35,8 @@ func (r room) exceeds(q app.Quota) bool {
 // A holding is all that a project and its forks have in volumes.
 type holding struct {
 	project     app.Project
-	own, forked room // of the volumes that aren't deleted
+	own, forked room            // of the volumes that aren't deleted
+	byFork      map[string]room // the parts of forked
 	deleted     []deletedVolume
 }
 
@@ -44,7 +47,8 @@ type deletedVolume struct {
 }
 
 // overdue returns why some of the deleted volumes have to go now, by ID. Those of forks go first, and then the oldest. Neither forks nor
-// the other projects of an organization count against a project's own deleted volumes.
+// the other projects of an organization count against a project's own deleted volumes. Nor does a fork count against its own, which would
+// otherwise give way to the fork that is created to bring them back.
 func (h holding) overdue(now time.Time) map[string]string {
 	isOwn := func(v deletedVolume) bool { return v.Deleted.ForkOf == "" }
 	byPriority := slices.SortedFunc(slices.Values(h.deleted), func(a, b deletedVolume) int {
@@ -61,7 +65,7 @@ func (h holding) overdue(now time.Time) map[string]string {
 		withIt := kept.plus(room{1, v.mb})
 		used := h.own.plus(withIt)
 		if !isOwn(v) {
-			used = used.plus(h.forked)
+			used = used.plus(h.forked).minus(h.byFork[app.ProjectOf(v.Owner())])
 		}
 
 		switch {
@@ -90,7 +94,7 @@ func (s *State) holdings() map[string]*holding {
 		}
 		name := chargedTo(v)
 		if all[name] == nil {
-			all[name] = &holding{project: s.project(name)}
+			all[name] = &holding{project: s.project(name), byFork: map[string]room{}}
 		}
 		all[name].deleted = append(all[name].deleted, deletedVolume{v, int(s.reportOf(v).Bytes >> 20)})
 	}
@@ -103,7 +107,9 @@ func (s *State) holdings() map[string]*holding {
 		switch h := all[p.QuotaOwner()]; {
 		case h == nil || v.Removing || v.Deleted != nil:
 		case p.Fork != nil:
-			h.forked = h.forked.plus(room{1, s.Policy(v).SizeMB})
+			taken := room{1, s.Policy(v).SizeMB}
+			h.forked = h.forked.plus(taken)
+			h.byFork[p.Name] = h.byFork[p.Name].plus(taken)
 		default:
 			h.own = h.own.plus(room{1, s.Policy(v).SizeMB})
 		}

@@ -36,18 +36,21 @@ func (vc *Controller) removed(how removal, all ...app.StoredVolume) []app.Stored
 		return markRemoving(all)
 	}
 
-	var databases Databases
-	if set := vc.databases.Load(); set != nil {
-		databases = *set
-	}
-
 	vc.cfg.Mu.Lock()
 	defer vc.cfg.Mu.Unlock()
 	now := time.Now()
 	for i, v := range all {
-		all[i] = vc.state.afterDeletion(v, databases, now)
+		all[i] = vc.state.afterDeletion(v, vc.knownDatabases(), now)
 	}
 	return all
+}
+
+// knownDatabases returns nil until the databases are open.
+func (vc *Controller) knownDatabases() Databases {
+	if set := vc.databases.Load(); set != nil {
+		return *set
+	}
+	return nil
 }
 
 func (vc *Controller) remove(ctx context.Context, id string, how removal) error {

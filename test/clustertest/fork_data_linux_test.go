@@ -169,6 +169,10 @@ func testForkDataOfSeveralCells(t *testing.T) {
 	must(f.RefreshFork(t.Context(), "one", app.ForkSource{}))(t)
 	f.ready("one")
 	must(0, f.RemoveFork(t.Context(), "three"))(t)
+	f.Wait("the former data of both is kept", func() bool { return len(deletedData(t, f.Client)) == 4 })
+	for _, k := range deletedData(t, f.Client) {
+		must(0, f.PurgeVolume(t.Context(), k.VolumeIDs[0]))(t)
+	}
 	f.awaitOnDisks("*/mnt/forks/*", 2)
 	f.awaitOnDisks("*/mnt/snapshots/*", 0)
 	f.awaitOnDisks("web.*", 3)

@@ -227,6 +227,11 @@ func testForkDataIsRefreshedAfterALoss(t *testing.T) {
 	must(f.RefreshFork(t.Context(), "one", app.ForkSource{}))(t)
 	f.ready("one")
 	lost.Start()
+	kept := deletedData(t, f.Client)
+	if len(kept) != 1 {
+		t.Fatalf("got %+v, want what the fork had on that cell", kept)
+	}
+	must(0, f.PurgeVolume(t.Context(), kept[0].VolumeIDs[0]))(t)
 	f.awaitOnDisks("*/mnt/forks/*", 1)
 	f.expect("data.one", "rows")
 }

@@ -40,8 +40,8 @@ function bringBack(k, done) {
     effect: `${k.from} gets its data of ${moment(k.at)}, and the apps that use it restart; any newer data is kept.`,
     details: others.length > 0 && `This includes ${count(others.length, 'other volume')} from the same deletion.`,
     run: async () => {
-      await runJob(`/volumes/${encodeURIComponent(id)}/undo-restore`, { with: others }, 'cell');
-      return `${k.from} is back.`;
+      const { warning } = await runJob(`/volumes/${encodeURIComponent(id)}/undo-restore`, { with: others }, 'cell');
+      return warning ? `${k.from} is back, but ${warning}.` : `${k.from} is back.`;
     },
     done,
   });
