@@ -13,7 +13,7 @@ func (s *Status) DefaultRoutes() []Route {
 	ports := slices.Clone(s.App.Ports)
 	for i := range s.Instances {
 		for _, p := range s.Instances[i].Ports { // they may come from the image
-			if !s.Instances[i].Stray && !slices.Contains(ports, p.Container) {
+			if !s.Instances[i].Stray && p.StandIn == 0 && !slices.Contains(ports, p.Container) {
 				ports = append(ports, p.Container)
 			}
 		}

@@ -87,6 +87,13 @@ func RoutedPorts(before, after App, primary int) (all []RoutedPort) {
 		isNewWay := func(other routeTarget) bool {
 			former, isKept := formerOf(other)
 			isUnchanged := isKept && former.port == was.port && reflect.DeepEqual(former.options, other.options)
+
+			// The host that is named after a port gets another name when the port moves.
+			if !isKept && other.id.host == after.DefaultHost(t.port) {
+				other.id.host = before.DefaultHost(was.port)
+				former, isKept = formerOf(other)
+				isUnchanged = isKept && former.port == was.port && keepsProtections(before, after, was.port, t.port)
+			}
 			return other.port == t.port && !isUnchanged
 		}
 
@@ -97,6 +104,17 @@ func RoutedPorts(before, after App, primary int) (all []RoutedPort) {
 		}
 	}
 	return all
+}
+
+// keepsProtections reports whether after's default host of the port to has the passwords and allow lists of before's host of the port from.
+func keepsProtections(before, after App, from, to int) bool {
+	return !slices.ContainsFunc(protectionsOf(before.Routes...), func(p protection) bool {
+		isSame := func(q protection) bool {
+			isSamePage := q.route.Host == after.DefaultHost(to) && q.route.Path == p.route.Path
+			return isSamePage && q.option == p.option && slices.Equal(q.values(), p.values())
+		}
+		return p.route.Host == before.DefaultHost(from) && !slices.ContainsFunc(protectionsOf(after.Routes...), isSame)
+	})
 }
 
 // StandIns returns the ports at which the old instances of a go on serving the routes that its rollout has moved.

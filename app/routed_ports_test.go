@@ -40,6 +40,41 @@ func TestRoutedPorts(t *testing.T) {
 	}
 }
 
+func TestStandInsOfWrittenOutRoutes(t *testing.T) {
+	lan := &RouteOptions{AllowedIPs: []string{"10.99.0.0/24"}}
+	web := func(port int, more ...Route) App {
+		a := publishing(8099, port)
+		a.Name = "web"
+		a.Routes = append(more, Route{Host: "web", Options: lan})
+		for i := range more {
+			a.Routes[i].Port = port
+		}
+		return a
+	}
+	guarded := []Route{{Host: "web-80", Options: lan}}
+	withAdmin := []Route{{Host: "web-80"}, {Host: "web-80", Path: "/admin", Options: lan}}
+
+	for name, c := range map[string]struct {
+		before, after []Route
+		want          bool
+	}{
+		"same allow list":  {guarded, []Route{{Host: "web-81", Options: lan}}, true},
+		"open before":      {[]Route{{Host: "web-80"}}, []Route{{Host: "web-81"}}, true},
+		"same path":        {withAdmin, []Route{{Host: "web-81"}, {Host: "web-81", Path: "/admin", Options: lan}}, true},
+		"no allow list":    {guarded, []Route{{Host: "web-81"}}, false},
+		"other allow list": {guarded, []Route{{Host: "web-81", Options: LoopbackClients()}}, false},
+		"path is gone":     {withAdmin, []Route{{Host: "web-81"}}, false},
+		"new open path":    {guarded, []Route{{Host: "web-81", Options: lan}, {Host: "web-81", Path: "/admin"}}, false},
+		"no former host":   {nil, []Route{{Host: "web-81"}}, false},
+		"another host":     {guarded, []Route{{Host: "shop"}}, false},
+	} {
+		want := []RoutedPort{{From: 80, To: 81, StandsIn: c.want}}
+		if got := RoutedPorts(web(80, c.before...), web(81, c.after...), 80); !slices.Equal(got, want) {
+			t.Errorf("%s: got %v, want %v", name, got, want)
+		}
+	}
+}
+
 func TestStandInsOpenNoNewWay(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	draw := func() App {
