@@ -24,6 +24,14 @@ func (r *Runner) noteHook(ctx context.Context, a app.App) {
 			rec.Hooks = append(slices.Clone(rec.Hooks), service)
 		}
 	})
+	if err := r.saveLive(l); err != nil && r.term.Err() == nil {
+		r.cfg.Log.Warn("can't record a hook of a release", "app", a.Name, "err", err)
+	}
+}
+
+// interruptedError returns the error of a release that has lost its brain. Whoever was following it may miss what the next brain prints.
+func interruptedError(id string) error {
+	return fmt.Errorf("%w: 'ltc release show %s' says whether a migration has run, and how to go back", errInterrupted, id)
 }
 
 // reportMigrations names the jobs and hooks that a release has run, and reports whether there were any. It must be called before the
@@ -36,7 +44,11 @@ func (r *Runner) reportMigrations(l *runningRelease, j journal) (hasMigrated boo
 			continue
 		}
 
-		if deed := describeRun(s, e, rec); deed != "" {
+		deed := describeRun(s, e, rec)
+		if deed == "" && l.lacksReports {
+			deed = "may have run"
+		}
+		if deed != "" {
 			l.printf("warning: %s %s, and what it has done to the data stays", e.Name, deed)
 			hasMigrated = true
 		}

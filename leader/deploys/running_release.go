@@ -34,6 +34,9 @@ type runningRelease struct {
 	variables    app.VariablesChange // see Request; only for its goroutine
 	storedSource *app.ReleaseSource  // likewise
 
+	// lacksReports is set if it's undone at the start of a term, when the cells may not have reported yet. Only its goroutine uses it.
+	lacksReports bool
+
 	changing     sync.WaitGroup           // the changes that are under way
 	subjects     ratelimit.Slots[subject] // held during a change
 	journalBytes atomic.Int64             // of the entries that were written in this term
@@ -209,7 +212,7 @@ func (r *Runner) resume(rec record) error {
 		}
 
 		isOfLeader := rec.Trigger == app.TriggerUpdate || rec.Trigger == app.TriggerRollback
-		failure := errInterrupted
+		failure := interruptedError(rec.ID)
 		switch {
 		case rec.IsFinal:
 			l.printf("warning: the leader has changed while apps were being removed: deploy again to remove any that are left")
@@ -240,6 +243,7 @@ func (r *Runner) resume(rec record) error {
 			return
 		}
 
+		l.lacksReports = true
 		rolling := r.undo(l)
 		if r.term.Err() != nil {
 			return
@@ -302,7 +306,7 @@ func (r *Runner) fail(l *runningRelease, err error) {
 	if r.term.Err() != nil {
 		d := l.record().Release
 		d.State = app.ReleaseInterrupted
-		d.Error = errInterrupted.Error()
+		d.Error = interruptedError(d.ID).Error()
 		d.Temporary = true
 		l.end(d)
 		return

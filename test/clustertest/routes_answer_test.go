@@ -160,6 +160,43 @@ func TestReleaseWaitsForItsRoutes(t *testing.T) {
 	}
 }
 
+func TestWrongPortKeepsAProtectedAppServing(t *testing.T) {
+	const format = "web: {image: cluster/test, command: 'listen 8080 0s 200', " +
+		"x-lattice: {routes: ['web-shop:%d', 'web-shop-%[1]d:%[1]d'], route_options: {allow: [0.0.0.0/0]}}}"
+	clustertest.Virtual(t, func(t *testing.T) {
+		c := newRoutedShop(t, fmt.Sprintf(format, 8080))
+		defer c.visit()()
+		c.expectFailure(c.up(t.Context(), fmt.Sprintf(format, 3000)), "nothing listens on port 3000")
+	})
+}
+
+func TestWrongPortLeavesNoRouteBehind(t *testing.T) {
+	clustertest.Virtual(t, func(t *testing.T) {
+		c := clustertest.NewWithCell(t)
+		c.Program("listen", listenAt)
+		c.Create("web", 1, app.Spec{Image: clustertest.Image, Command: strings.Fields("listen 8080 0s 200"), Ports: []int{8080}})
+		settledHosts := func() (all []string) {
+			time.Sleep(30 * time.Second)
+			for _, r := range must(c.Routes(t.Context()))(t) {
+				all = append(all, r.Host)
+			}
+			return all
+		}
+		before := settledHosts()
+
+		spec := c.Status("web").App.Spec
+		spec.Ports = []int{9090}
+		setSpec(t, c, "web", spec)
+		awaitRolloutEnd(t, c, func() {})
+		if after := settledHosts(); !slices.Equal(after, before) {
+			t.Errorf("got the hosts %q, want %q", after, before)
+		}
+		if status, _ := c.Get("web-9090", "/"); status != http.StatusNotFound {
+			t.Errorf("the host of the wrong port answers with %d", status)
+		}
+	})
+}
+
 func TestWrongPortOfAnAppWithDataGetsNoMoreTime(t *testing.T) {
 	clustertest.Virtual(t, func(t *testing.T) {
 		c := clustertest.NewWithCell(t)
@@ -273,6 +310,31 @@ func TestUnfinishedReleaseNamesItsMigration(t *testing.T) {
 			c.expectOutput(tt.want+stays, "'ltc volume backups' lists them")
 			c.Wait("the old version answers", c.answers)
 		})
+	}
+}
+
+func TestDeployThatLosesItsBrainNamesItsMigration(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	c := clustertest.NewWithCell(t)
+	c.Program("listen", listenAt)
+	check(t, c.PushImage("cluster/shop/web", c.Ready.Token))
+	deploy := func(delay string) app.Release {
+		const format = "services: {web: {image: IMAGE, command: 'listen 8080 %s 200', ports: [8080], " +
+			"depends_on: {migrate: {condition: service_completed_successfully}}}, " +
+			"migrate: {image: IMAGE, command: 'exit 0', environment: {VERSION: %[1]s}}}"
+		return beginDeploy(t, c.Client, "compose.yaml", fmt.Sprintf(format, delay))
+	}
+	expectDeploy(t, c.Client, deploy("0s"), app.ReleaseSucceeded, "")
+
+	d := deploy("10m")
+	c.Wait("the rollout has begun", func() bool { return c.Status("web.shop").App.Revision == 2 })
+	c.Brain.PowerOff()
+	c.Brain.Start()
+
+	output := expectDeploy(t, c.Client, d, app.ReleaseInterrupted, "'ltc release show "+d.ID+"' says whether a migration has run")
+	if !strings.Contains(output, "warning: migrate.shop ") || !strings.Contains(output, "A migration isn't undone.") {
+		t.Errorf("got no advice on the migration in:\n%s", output)
 	}
 }
 
