@@ -106,7 +106,7 @@ func RoutedPorts(before, after App, primary int) (all []RoutedPort) {
 	return all
 }
 
-// keepsProtections reports whether after's default host of the port to has the passwords and allow lists of before's host of the port from.
+// keepsProtections reports whether the default host of a port that has moved has all the passwords and allow lists of the former host.
 func keepsProtections(before, after App, from, to int) bool {
 	return !slices.ContainsFunc(protectionsOf(before.Routes...), func(p protection) bool {
 		isSame := func(q protection) bool {
