@@ -64,6 +64,9 @@ type VolumeImages interface {
 	// is held back for that, and mounts failed images again. No container may use the volumes meanwhile.
 	PrepareMove(ids []string) error
 
+	// Unwritten returns the bytes that have been written to images, and that their disk doesn't count yet. It doesn't wait.
+	Unwritten() int64
+
 	// Strand changes the kind of a snapshot to app.SnapshotStranded.
 	Strand(id, name string) error
 

@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"lattice/app"
@@ -31,6 +32,7 @@ func (c *volumeClaims) setExpendable(all []app.ExpendableVolume) {
 		if !c.isExpendableLocked(v.ID) {
 			delete(c.measuredAt, v.ID)
 			c.wake.Notify()
+			c.gotExpendable.Notify()
 		}
 	}
 	c.expendable = all
@@ -100,6 +102,10 @@ func (a *Agent) runGiveWay(ctx context.Context) {
 		Clean: func(ctx context.Context, enough func() bool) { a.giveWay(ctx, requests, enough) },
 	})
 
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	watching.Go(func() { a.watchDisk(ctx) })
+
 	for {
 		select {
 		case <-ctx.Done():
@@ -110,6 +116,19 @@ func (a *Agent) runGiveWay(ctx context.Context) {
 			}
 			a.listVolumes()
 			close(r.done)
+		}
+	}
+}
+
+// watchDisk keeps a close eye on the disk whenever there are expendable volumes, until ctx ends. The writes of apps can't wait for room.
+func (a *Agent) watchDisk(ctx context.Context) {
+	hasExpendable := func() bool { return len(a.volumeClaims.listExpendable()) > 0 }
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-a.volumeClaims.gotExpendable:
+			a.cfg.Disk.Watch(ctx, a.cfg.Dir, a.cfg.Volumes.Unwritten, hasExpendable)
 		}
 	}
 }

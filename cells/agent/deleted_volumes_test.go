@@ -26,7 +26,8 @@ func TestDeletedVolumeIsOnlyRenamedWithoutUsers(t *testing.T) {
 	})
 }
 
-func TestDeletedVolumeGivesWayOnAFullDisk(t *testing.T) {
+// onSmallDisk runs a scenario on a disk of 8 MiB at dir, with a volume that no app uses.
+func onSmallDisk(t *testing.T, test func(c *cell, dir string)) {
 	needs.Root(t)
 	scenario(t, func(c *cell) {
 		dir := c.TempDir()
@@ -40,6 +41,28 @@ func TestDeletedVolumeGivesWayOnAFullDisk(t *testing.T) {
 		c.restart()
 
 		c.run("db", withVolume).remove()
+		test(c, dir)
+	})
+}
+
+func TestDeletedVolumeGivesWayBeforeAFastWriterFillsTheDisk(t *testing.T) {
+	onSmallDisk(t, func(c *cell, dir string) {
+		c.brain.change(func() { c.brain.desired.Expendable = []app.ExpendableVolume{expendable} })
+		remainsAfterWriting := func(kb int) bool {
+			time.Sleep(time.Minute)
+			c.must(os.WriteFile(filepath.Join(dir, app.NewGUID()), make([]byte, kb<<10), 0o600))
+			time.Sleep(time.Minute)
+			return len(c.brain.lastReport().Volumes) == 1
+		}
+
+		c.want("it stays while the same would fit again", remainsAfterWriting(3000) && remainsAfterWriting(2000))
+		c.want("it goes when that wouldn't", !remainsAfterWriting(2000))
+		c.want("the reserve hasn't been reached", diskspace.Measure(dir).Room() > 0)
+	})
+}
+
+func TestDeletedVolumeGivesWayOnAFullDisk(t *testing.T) {
+	onSmallDisk(t, func(c *cell, dir string) {
 		c.must(os.WriteFile(filepath.Join(dir, "filler"), make([]byte, diskspace.Measure(dir).Room()), 0o600))
 		remainsAfter := func(ask func()) bool {
 			time.Sleep(time.Minute)

@@ -21,6 +21,8 @@ type volumeClaims struct {
 	wake     notify.Signal // there may be something to do for syncVolumes
 	released notify.Broadcast
 
+	gotExpendable notify.Signal
+
 	listing sync.Mutex // held during listVolumes
 
 	mu         sync.Mutex          // guards the fields below
@@ -38,12 +40,13 @@ type volumeClaims struct {
 
 func newVolumeClaims() *volumeClaims {
 	return &volumeClaims{
-		wake:       notify.NewSignal(),
-		held:       map[string][]claim{},
-		frozen:     map[string]bool{},
-		measuredAt: map[string]time.Time{},
-		used:       map[string][]string{},
-		recalled:   map[string]int{},
+		wake:          notify.NewSignal(),
+		gotExpendable: notify.NewSignal(),
+		held:          map[string][]claim{},
+		frozen:        map[string]bool{},
+		measuredAt:    map[string]time.Time{},
+		used:          map[string][]string{},
+		recalled:      map[string]int{},
 	}
 }
 

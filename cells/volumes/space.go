@@ -101,6 +101,9 @@ func (v *Volumes) diskIsFull() bool {
 	return disk.Total > 0 && disk.FreeForRoot < reserveSize(disk)/2
 }
 
+// Unwritten is described in cells.VolumeImages.
+func (v *Volumes) Unwritten() int64 { return btrfs.Buffered(v.dir) }
+
 // trim gives a disk that is almost full the room back that a locked, writable image no longer needs. The kernel takes minutes to do
 // that, and never does for what was freed, or written in vain, before the image was last mounted.
 func (v *Volumes) trim(im *image) error {

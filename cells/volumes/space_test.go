@@ -234,3 +234,21 @@ func TestUnpackingToAnImageStopsAtTheReserve(t *testing.T) {
 		t.Error("the volume is a plain directory")
 	}
 }
+
+func TestWritesToAnImageCountBeforeTheyReachTheDisk(t *testing.T) {
+	t.Parallel()
+	c, other := newCell(t, "a"), newCell(t, "b")
+	c.follow(wish(dataID, "a", 0, ""))
+
+	// The kernel may write the data out at any time, so it can take another try.
+	c.eventually("the data counts", func() bool {
+		c.must(os.WriteFile(c.path(dataID, app.NewGUID()), make([]byte, 1<<20), 0o600))
+		return c.Unwritten() >= 1<<20
+	})
+	if n := other.Unwritten(); n != 0 {
+		t.Errorf("another cell has %d unwritten bytes", n)
+	}
+
+	c.snapshot(app.SnapshotManual, dataID)
+	c.eventually("it has reached the disk", func() bool { return c.Unwritten() == 0 })
+}
