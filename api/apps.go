@@ -98,6 +98,11 @@ func (c SleepChange) Apply(p app.Project) app.Project {
 	return p
 }
 
+// A ProjectChangePlan is what a ProjectChange would do besides changing settings.
+type ProjectChangePlan struct {
+	DeletesForGood []app.KeptData `json:"deletes_for_good,omitempty"` // the deleted data that the quota would have no room for
+}
+
 // NoLimit removes a limit in a QuotaChange.
 const NoLimit = -1
 

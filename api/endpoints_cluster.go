@@ -205,6 +205,8 @@ var (
 		Summary: "Change a project's settings",
 		Returns: "The project.",
 	})
+	DryRunChangeProject = dryRunOf[ProjectChangePlan](ChangeProject)
+
 	SetProjectFollow = declare[app.Follow, app.Project]("cluster.setProjectFollow", "PUT /projects/:name/follow", Operation{
 		Role:    Editors,
 		Scope:   ByProject,

@@ -6080,6 +6080,10 @@ paths:
           required: true
           description: The project's name.
           schema: {type: string}
+        - name: dry_run
+          in: query
+          description: Change nothing, and only return what would happen. Errors are the same as without it.
+          schema: {type: boolean}
       requestBody:
         required: true
         content:
@@ -6087,10 +6091,13 @@ paths:
             schema: {$ref: '#/components/schemas/ProjectChange'}
       responses:
         "200":
-          description: The project.
+          description: The project. With `dry_run=true`, a `ProjectChangePlan`.
           content:
             application/json:
-              schema: {$ref: '#/components/schemas/Project'}
+              schema:
+                anyOf:
+                  - {$ref: '#/components/schemas/Project'}
+                  - {$ref: '#/components/schemas/ProjectChangePlan'}
         "400": {$ref: '#/components/responses/BadRequest'}
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
@@ -13780,6 +13787,14 @@ components:
         shared_quota:
           description: replaces `Project.shared_quota`.
           $ref: '#/components/schemas/SharedQuota'
+    ProjectChangePlan:
+      description: A ProjectChangePlan is what a ProjectChange would do besides changing settings.
+      type: object
+      properties:
+        deletes_for_good:
+          description: the deleted data that the quota would have no room for.
+          type: array
+          items: {$ref: '#/components/schemas/KeptData'}
     ProjectContents:
       description: ProjectContents names the things that are removed with a project, and its volumes.
       type: object

@@ -54,3 +54,7 @@ func (b *fakeBrain) ChangeProject(_ context.Context, name string, change func(ap
 	b.projects[name] = p
 	return p, nil
 }
+
+func (b *fakeBrain) DryRunChangeProject(string, func(app.Project) app.Project) ([]app.KeptData, error) {
+	return nil, nil
+}

@@ -24,7 +24,9 @@ func (s *Scheduler) forkCountingFor(c app.StoreChange) forkCounting {
 		slices.ContainsFunc(c.PutApps, func(a app.App) bool { return s.forkParent(a.Name) != "" }) ||
 		slices.ContainsFunc(c.PutTasks, func(t app.Task) bool { return s.forkParent(t.Name) != "" }) ||
 		slices.ContainsFunc(c.PutVolumes, func(v app.StoredVolume) bool { return s.forkParent(v.Owner()) != "" })
-	return forkCounting(changesFork)
+
+	// Deleted data is no reason to stop a fork, and a stopped fork would keep its volumes. So it only comes back if there is room.
+	return forkCounting(changesFork || s.volumes.BringsBack(c))
 }
 
 // ForksOverQuota returns one fork of each project whose apps and forks together have more memory or instances than its quota allows:

@@ -99,15 +99,29 @@ func (s *Scheduler) ChangeProject(_ context.Context, name string, change func(ap
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
 
-	s.mu.Lock()
-	p := s.project(name)
-	s.mu.Unlock()
-
-	p, err := s.withVolumeLimit(change(p))
-	if err = cmp.Or(p.Validate(), err); err != nil {
+	p, err := s.changedProject(name, change)
+	if err != nil {
 		return app.Project{}, err
 	}
 	defer s.planRequested.Notify() // a quota may have held global apps back
 	err = s.commit(app.StoreChange{PutProjects: []app.Project{p}})
 	return s.Project(name), err
+}
+
+// DryRunChangeProject returns the deleted data that would go for good after ChangeProject.
+func (s *Scheduler) DryRunChangeProject(name string, change func(app.Project) app.Project) ([]app.KeptData, error) {
+	p, err := s.changedProject(name, change)
+	if err != nil {
+		return nil, err
+	}
+	return s.Volumes().GivingWayTo(p), nil
+}
+
+func (s *Scheduler) changedProject(name string, change func(app.Project) app.Project) (app.Project, error) {
+	s.mu.Lock()
+	p := s.project(name)
+	s.mu.Unlock()
+
+	p, err := s.withVolumeLimit(change(p))
+	return p, cmp.Or(p.Validate(), err)
 }

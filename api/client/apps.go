@@ -145,6 +145,14 @@ func (c *Client) ChangeProject(ctx context.Context, name string, change api.Proj
 	return c.call(ctx, api.ChangeProject.At(name), change)
 }
 
+// DryRunChangeProject returns the predicted effect of ChangeProject.
+func (c *Client) DryRunChangeProject(ctx context.Context, name string, change api.ProjectChange) (api.ProjectChangePlan, error) {
+	if err := c.CheckProtocol(ctx); err != nil { // an unsupported brain would make the change
+		return api.ProjectChangePlan{}, err
+	}
+	return c.call(ctx, api.DryRunChangeProject.At(name), change)
+}
+
 // ChangeProjectSleep changes the default sleep settings for the apps of a project.
 func (c *Client) ChangeProjectSleep(ctx context.Context, name string, change api.SleepChange) (app.Project, error) {
 	return c.call(ctx, api.ChangeProjectSleep.At(name), change)

@@ -22,6 +22,9 @@ type Projects interface {
 	// new settings are invalid.
 	ChangeProject(ctx context.Context, name string, change func(app.Project) app.Project) (app.Project, error)
 
+	// DryRunChangeProject returns the deleted data that would go for good after ChangeProject.
+	DryRunChangeProject(name string, change func(app.Project) app.Project) ([]app.KeptData, error)
+
 	// ForgetHostPath deletes the record that a project has data in a path on a cell, or returns ErrNotFound if there is
 	// no such record.
 	ForgetHostPath(ctx context.Context, project, path, cell string) error
@@ -54,6 +57,11 @@ func (s *server) listProjectSummaries(c *gin.Context) ([]api.ProjectSummary, err
 
 func (s *server) changeProject(c *gin.Context, r api.ProjectChange) (app.Project, error) {
 	return s.cfg.Projects.ChangeProject(c.Request.Context(), c.Param("name"), r.Apply)
+}
+
+func (s *server) dryRunChangeProject(c *gin.Context, r api.ProjectChange) (api.ProjectChangePlan, error) {
+	going, err := s.cfg.Projects.DryRunChangeProject(c.Param("name"), r.Apply)
+	return api.ProjectChangePlan{DeletesForGood: going}, err
 }
 
 // setProjectFollow needs no admin, unlike the other settings: editors could do the same for each app.

@@ -245,6 +245,7 @@ func (s *server) routes() []route {
 		outOnly(api.GetProject, s.showProject),
 		outOnly(api.ListProjectSummaries, s.listProjectSummaries),
 		inOut(api.ChangeProject, s.changeProject),
+		inOut(api.DryRunChangeProject, s.dryRunChangeProject),
 		inOut(api.SetProjectFollow, s.setProjectFollow),
 		inOut(api.ChangeProjectSleep, s.changeProjectSleep),
 		inOnly(api.ForgetHostPath, s.forgetHostPath),

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -41,7 +42,8 @@ of their limits. Under a memory quota, apps and tasks without a limit get the de
 default for that, it gets one of 1G. Images are what the project has pushed, built, pulled and uploaded.
 
 Changes that would exceed a quota are refused, even for admins. Lowering a quota doesn't stop
-the project's own instances, but it stops forks that no longer fit.`,
+the project's own instances, but it stops forks that no longer fit. Deleted volumes that no longer fit
+go for good: the command names them, and in a terminal it asks first.`,
 		Example: st.Program + " project quota shop --memory 4G --instances 20 --volumes 5\n" +
 			st.Program + " project quota shop --instances none\n" +
 			st.Program + " project quota",
@@ -59,6 +61,7 @@ the project's own instances, but it stops forks that no longer fit.`,
 	cmd.Flags().Var(limitFlag{&change.BuildMemoryMB, appform.ParseMegabytes}, "build-memory",
 		"memory limit `SIZE` for each build (default: half of a cell's free memory, from 1G to 8G)")
 	cmd.Flags().Var(limitFlag{&change.BuildDiskMB, appform.ParseMegabytes}, "build-disk", "disk limit `SIZE` for each build (default: 8G)")
+	force := cmd.Flags().BoolP("force", "f", false, "don't ask for confirmation")
 	out := cmdutil.FormatFlag(cmd)
 
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -67,8 +70,8 @@ the project's own instances, but it stops forks that no longer fit.`,
 			return cmdutil.UsageError(cmd, "name the PROJECT whose quota you want to change")
 		}
 		if changes {
-			if _, err := c.ChangeProject(ctx, args[0], api.ProjectChange{Quota: &change}); err != nil {
-				return fmt.Errorf("change the project %s: %w", args[0], err)
+			if err := changeQuota(ctx, st, c, args[0], change, st.CanPrompt() && !*force); err != nil {
+				return err
 			}
 		}
 
@@ -95,6 +98,36 @@ the project's own instances, but it stops forks that no longer fit.`,
 		return err
 	})
 	return cmd
+}
+
+// changeQuota changes a project's quota, and says which deleted data that leaves no room for.
+func changeQuota(ctx context.Context, st *cmdutil.Streams, c *client.Client, project string, q api.QuotaChange, asks bool) error {
+	change := api.ProjectChange{Quota: &q}
+	var plan api.ProjectChangePlan
+	var err error
+	if q.Volumes != nil || q.VolumeMB != nil {
+		if plan, err = c.DryRunChangeProject(ctx, project, change); err != nil {
+			return fmt.Errorf("change the project %s: %w", project, err)
+		}
+	}
+
+	var going []string
+	for _, k := range plan.DeletesForGood {
+		going = append(going, fmt.Sprintf("%s (deleted at %s)", k.From, cmdutil.LocalTime(k.At)))
+	}
+	if asks && len(going) > 0 {
+		if err := st.ConfirmEffect("leave no room for the kept data of "+strings.Join(going, ", ")+", and delete it for good", ""); err != nil {
+			return err
+		}
+	}
+
+	if _, err := c.ChangeProject(ctx, project, change); err != nil {
+		return fmt.Errorf("change the project %s: %w", project, err)
+	}
+	for _, volume := range going {
+		st.Warn("The quota has no room for the kept data of %s, so that is gone for good.", volume)
+	}
+	return nil
 }
 
 func listQuotas(ctx context.Context, c *client.Client) ([]projectQuota, error) {

@@ -31,6 +31,10 @@ func (b *Backups) UndoRestore(ctx context.Context, ids []string, targets map[str
 		}
 	}
 
+	if err := b.vc.volumes.CheckRoomFor(swaps); err != nil {
+		return app.VolumeProgress{}, err
+	}
+
 	volumechanges.Expect(ctx, volumechanges.Goal{ID: swaps[0].Kept.ID, Key: swaps[0].Kept.Replaced.Volume, NeedsCheck: true})
 	release, err := b.holdAll(ctx, both, "is being restored")
 	if err != nil {

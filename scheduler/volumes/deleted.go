@@ -93,6 +93,11 @@ func (s *State) CheckMounts(c app.StoreChange) error {
 	return nil
 }
 
+// BringsBack reports whether c ends the deletion of a volume.
+func (s *State) BringsBack(c app.StoreChange) bool {
+	return slices.ContainsFunc(c.PutVolumes, func(v app.StoredVolume) bool { return v.Deleted == nil && s.records[v.ID].IsDeleted() })
+}
+
 // isExpendable reports whether v is a deleted volume that Lattice may delete for good. A record from a backup of the brain doesn't
 // know whether the volume has been brought back since.
 func (s *State) isExpendable(v app.StoredVolume) bool {

@@ -15,6 +15,31 @@ type Swap struct {
 	Current app.StoredVolume // the volume that has the name now, or the zero value
 }
 
+// records returns the volumes as they are after the swap.
+func (swap Swap) records(now time.Time) (all []app.StoredVolume) {
+	place := app.StoredVolume{VolumeKey: swap.Kept.Replaced.Volume}
+	if swap.Current.ID != "" {
+		place = swap.Current
+		all = append(all, swap.Current.SetAside(now))
+	}
+	if swap.Kept.Deleted != nil {
+		return append(all, swap.Kept.Undeleted(swap.Current))
+	}
+	return append(all, swap.Kept.InPlaceOf(place))
+}
+
+// CheckRoomFor returns the app.ErrQuota that UndoRestore would, so that no app is stopped in vain.
+func (vc *Controller) CheckRoomFor(swaps []Swap) error {
+	var c app.StoreChange
+	for _, swap := range swaps {
+		c.PutVolumes = append(c.PutVolumes, swap.records(time.Now())...)
+	}
+
+	vc.cfg.Mu.Lock()
+	defer vc.cfg.Mu.Unlock()
+	return vc.cfg.Writer.CheckQuotas(c)
+}
+
 // PlanUndoRestore returns the swaps that bring back the volumes with these IDs. targets has the names, by ID, of those that don't get
 // their former ones. The error says why a volume can't come back.
 func (vc *Controller) PlanUndoRestore(ids []string, targets map[string]app.VolumeKey) ([]Swap, error) {
@@ -102,18 +127,13 @@ func (vc *Controller) UndoRestore(ctx context.Context, planned []Swap) error {
 			return app.Conflict("volume %s was changed in the meantime: try again", swap.Kept.Replaced.Volume)
 		}
 
-		place := app.StoredVolume{VolumeKey: swap.Kept.Replaced.Volume}
+		key := swap.Kept.Replaced.Volume
 		if swap.Current.ID != "" {
-			place = swap.Current
-			c.PutVolumes = append(c.PutVolumes, swap.Current.SetAside(now))
+			key = swap.Current.VolumeKey
 		}
-		back := swap.Kept.InPlaceOf(place)
-		if swap.Kept.Deleted != nil {
-			back = swap.Kept.Undeleted(swap.Current)
-		}
-		c.PutVolumes = append(c.PutVolumes, back)
-		events = append(events, volumeEvent(app.EventVolumeRolledBack, place.VolumeKey, swap.Kept.Cell,
-			"volume %s was restored from the data that was kept as %s", place.VolumeKey, swap.Kept.VolumeKey))
+		c.PutVolumes = append(c.PutVolumes, swap.records(now)...)
+		events = append(events, volumeEvent(app.EventVolumeRolledBack, key, swap.Kept.Cell,
+			"volume %s was restored from the data that was kept as %s", key, swap.Kept.VolumeKey))
 	}
 
 	if err := vc.cfg.Writer.Commit(c); err != nil {
