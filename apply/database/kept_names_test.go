@@ -65,3 +65,14 @@ func TestKeptDataWithoutADigest(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTheLastImportOfEachDatabaseIsUndoable(t *testing.T) {
+	const first = "app_before_import_20270101_000000"
+	const last = "app_before_import_20270103_000000"
+	const other = "crm_before_import_20270102_000000"
+	const ambiguous = "a_b_before_import_20200101_000000"
+	got, err := inServer(t, "app", "undoable", "app", "crm", "never", "a-b", "a_b", first, last, other, ambiguous)
+	if want := last + "\n" + other + " crm"; got != want || err != nil {
+		t.Errorf("got %q and %v, want %q", got, err, want)
+	}
+}

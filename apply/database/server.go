@@ -145,6 +145,21 @@ func (s *Server) KeptSizes(ctx context.Context) (map[string]int64, error) {
 	return sizes, nil
 }
 
+// Undoable returns the results of Kept that UndoImport would return to, each with the Server.Database that it takes for that.
+func (s *Server) Undoable(ctx context.Context) (map[string]string, error) {
+	lines := tail.Buffer{Max: sessions.MaxRequestBytes / 8}
+	if err := s.run(ctx, s.request("undoable"), nil, &lines); err != nil {
+		return nil, err
+	}
+
+	databases := map[string]string{}
+	for line := range strings.Lines(printable.Text(lines.String())) {
+		name, database, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
+		databases[name] = database
+	}
+	return databases, nil
+}
+
 // EnsureLogin returns an error unless the server accepts a login from the network. If it doesn't at first, and user is the template's,
 // that user is given the password. See HasFailed.
 func (s *Server) EnsureLogin(ctx context.Context, user, password string) error {

@@ -220,7 +220,11 @@ To run SQL on the existing data instead, pipe it to 'database shell'.`,
 		if db.Database != "" {
 			selection += " " + human.Command([]string{"--database", db.Database})
 		}
-		st.Success(db.name, "Imported the data into %s.", db.name)
+		if *undo {
+			st.Success(db.name, "Returned %s to its earlier data.", db.name)
+		} else {
+			st.Success(db.name, "Imported the data into %s.", db.name)
+		}
 		st.Info("The previous data is kept as %s: '%s database import %s --undo' brings it back, and '%[2]s database prune %[4]s' deletes it.",
 			kept, st.Program, selection, db.name)
 		return nil

@@ -41,7 +41,7 @@ func keptTable(program string, all []app.KeptData) *cmdutil.Table {
 		if len(r.Command) == 0 {
 			return r.Effect
 		}
-		return program + " " + strings.Join(r.Command, " ")
+		return program + " " + human.Command(r.Command)
 	}
 
 	var t cmdutil.Table

@@ -109,8 +109,29 @@ func (m *Manager) keptByImports(ctx context.Context, s app.Status) []app.KeptDat
 		return nil
 	}
 
-	sizes, _ := m.serverIn(s.App, t, s.Instances[i]).KeptSizes(ctx) // the list says that it only has the servers that answer
-	return app.KeptByImports(s.App.Name, sizes)
+	server := m.serverIn(s.App, t, s.Instances[i])
+	sizes, _ := server.KeptSizes(ctx) // the list says that it only has the servers that answer
+	if len(sizes) == 0 {
+		return nil
+	}
+	undoable, _ := server.Undoable(ctx) // a dump is a way back, too
+	return withUndo(app.KeptByImports(s.App.Name, sizes), undoable)
+}
+
+// withUndo makes 'import --undo' the way back to the data in undoable, which is the result of database.Server.Undoable.
+func withUndo(all []app.KeptData, undoable map[string]string) []app.KeptData {
+	for i, k := range all {
+		name, isUndoable := undoable[k.Name]
+		if !isUndoable {
+			continue
+		}
+
+		all[i].WayBack = app.NewRemedy("brings it back", "database", "import", k.Owner, "--undo")
+		if name != "" {
+			all[i].WayBack.Command = append(all[i].WayBack.Command, "--database", name)
+		}
+	}
+	return all
 }
 
 // serverIn returns the server in an instance, for the principal of each call's context.

@@ -200,7 +200,8 @@ func (u databaseUser) dumpAndImport() {
 	u.sh("until ltc database import db good.gz 2>out; do grep 'still running' out || { cat out; exit 1; }; done")
 	u.add("db", "three")
 	u.expect("one three")
-	u.sh("ltc database import db --undo")
+	u.sh("ltc volume kept | grep 'Way back.*database import db.* --undo'")
+	u.sh("ltc database import db --undo 2>&1 | grep 'to its earlier data'")
 	u.expect("one two")
 	has(u.t, u.sh("ltc volume kept"), "_before_import_", "Size")
 	if out := u.sh("ltc database prune db --yes"); strings.Count(out, "_before_") != 1 {

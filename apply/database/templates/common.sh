@@ -248,6 +248,16 @@ last_kept() {
 	echo "$last"
 }
 
+# undoable prints the kept data that undo would return to: first that of $database, and then that of the others, followed by their names.
+undoable() {
+	(last_kept) 2>/dev/null || :
+	databases | grep -vE "$kept_pattern" | while IFS= read -r name; do
+		[ "$name" != "${database:-data}" ] || continue
+		last=$(database=$name && last_kept </dev/null 2>/dev/null) || continue
+		printf '%s %s\n' "$last" "$name"
+	done
+}
+
 # shellcheck disable=SC2034
 kept_pattern='^[A-Za-z0-9_]+_before_import_[0-9]{8}_[0-9]{6}$'
 
