@@ -104,10 +104,11 @@ func (s *State) isExpendable(v app.StoredVolume) bool {
 	return v.IsDeleted() && v.Deleted.StoreID == s.cluster.StoreID()
 }
 
-// Expendable returns the deleted volumes that a cell may delete for good when its disk is short of room, sorted by ID.
+// Expendable returns the deleted volumes that a cell may delete for good when its disk is short of room, sorted by ID. Those that are
+// being brought back are left out.
 func (s *State) Expendable(cell string) (all []app.ExpendableVolume) {
 	for _, v := range s.records {
-		if v.Cell == cell && s.isExpendable(v) {
+		if v.Cell == cell && s.isExpendable(v) && s.held[v.ID] == "" {
 			all = append(all, app.ExpendableVolume{ID: v.ID, Key: v.VolumeKey, Project: chargedTo(v), DeletedAt: v.Replaced.At})
 		}
 	}
