@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -25,14 +26,43 @@ What an import has replaced is inside its database, so it's only listed while th
 		Example: st.Program + " volume kept\n" + st.Program + " volume kept --project shop",
 	}
 
+	var parents map[string]string
+	// The order of the parameters is that of a client's method.
+	fetch := func(c *client.Client, ctx context.Context) (all []app.KeptData, err error) {
+		if parents, err = parentsOfDeleted(ctx, c); err != nil {
+			return nil, err
+		}
+		return c.KeptData(ctx)
+	}
+
+	// The data of a fork is also listed in its parent, because nothing else is left of a removed fork.
+	listedAs := func(k app.KeptData) string {
+		if parent := parents[k.Name]; parent != "" && parent == st.CurrentProject() {
+			return app.JoinName(app.ProjectOf(k.Owner), parent)
+		}
+		return k.Owner
+	}
+
 	return cmdutil.ListCommand(st, cmd, cmdutil.List[app.KeptData]{
 		Items: "kept data",
-		Fetch: (*client.Client).KeptData,
+		Fetch: fetch,
 		Table: func(all []app.KeptData) *cmdutil.Table { return keptTable(st.Program, all) },
 		Name:  func(k app.KeptData) string { return k.Name },
-		App:   func(k app.KeptData) string { return k.Owner },
+		App:   listedAs,
 		None:  "No data is kept.",
 	})
+}
+
+// parentsOfDeleted returns the parents of the forks that deleted volumes were in, by the names of the volumes.
+func parentsOfDeleted(ctx context.Context, c *client.Client) (map[string]string, error) {
+	all, err := c.VolumesWithDeleted(ctx)
+	parents := map[string]string{}
+	for _, v := range all {
+		if v.IsDeleted() {
+			parents[v.VolumeKey.String()] = v.Deleted.ForkOf
+		}
+	}
+	return parents, err
 }
 
 // keptTable has a few rows for each element, because its commands are too long for columns.
