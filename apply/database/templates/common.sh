@@ -253,7 +253,7 @@ undoable() {
 	(last_kept) 2>/dev/null || :
 	databases | grep -vE "$kept_pattern" | while IFS= read -r name; do
 		[ "$name" != "${database:-data}" ] || continue
-		last=$(database=$name && last_kept </dev/null 2>/dev/null) || continue
+		last=$(database=$name last_kept </dev/null 2>/dev/null) || continue
 		printf '%s %s\n' "$last" "$name"
 	done
 }
