@@ -81,9 +81,7 @@ function changeQuota(project, load) {
     action: 'Set',
     form: Object.fromEntries(fields.map((r) => [r.key, project.quota?.[r.key] ?? project[r.key] ?? ''])),
     command: (f) => `ltc project quota ${shell(project.name)}${flags(f)}`,
-    effect:
-      'The quota limits what the project adds from now on. Forks that no longer fit are stopped, ' +
-      'and the kept data of deleted volumes that no longer fit is deleted for good.',
+    effect: 'The quota limits what the project adds, stops forks that no longer fit, and purges such deleted volumes.',
     body: (f, set) => html`${fields.map((r) => field(f, set, r))}`,
     run: async (f) => {
       const quota = Object.fromEntries(fields.map((r) => [r.key, f[r.key] === '' ? noLimit : Number(f[r.key])]));
