@@ -285,6 +285,11 @@ func TestVolumeIsDeletedWithAllCopies(t *testing.T) {
 	if err := r.Remove(asAdmin(t), "web", true); err != nil {
 		t.Fatal(err)
 	}
+	for _, v := range r.Volumes().WithDeleted() {
+		if err := r.Volumes().RemoveVolume(asAdmin(t), v.ID); err != nil {
+			t.Fatal(err)
+		}
+	}
 
 	r.obey("a", nil)
 	r.stop()
