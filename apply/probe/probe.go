@@ -77,14 +77,14 @@ func (p Prober) askBeforeRelease(ctx context.Context, page Page) (got answer) {
 	}
 	isAsleep := slices.ContainsFunc(servingInstances(s), func(in app.Instance) bool { return in.Asleep() })
 	if !isAsleep && !p.isBusy(page.App) {
-		return p.ask(ctx, s, page, 0, glanceTimeout)
+		return p.request(ctx, s, page, 0, glanceTimeout)
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, wakeTimeout)
 	defer cancel()
 
 	for n := 0; err == nil; n++ {
-		last := p.ask(ctx, s, page, n, wakeTimeout)
+		last := p.request(ctx, s, page, n, wakeTimeout)
 		got = answer{isOpen: got.isOpen || last.isOpen, code: last.code}
 		if got.satisfies(page) || !backoff.Sleep(ctx, interval) {
 			break
@@ -114,7 +114,7 @@ func (p Prober) askOnce(ctx context.Context, pages []Page, timeout time.Duration
 	return forEach(p.group(ctx, pages), func(page Page) Result {
 		// An app without a status has no instance to ask.
 		s, _ := p.Status(ctx, page.App)
-		got := p.ask(ctx, s, page, 0, timeout)
+		got := p.request(ctx, s, page, 0, timeout)
 		if got.satisfies(page) {
 			return Result{Page: page, Verdict: Works, Code: got.code}
 		}
@@ -139,7 +139,7 @@ func (p Prober) verify(ctx context.Context, page Page, rules Rules) Result {
 			return Result{Page: page, Verdict: Withdrawn}
 		}
 
-		got := p.ask(ctx, s, page, n, answerTimeout)
+		got := p.request(ctx, s, page, n, answerTimeout)
 		if got.satisfies(page) {
 			return Result{Page: page, Verdict: Works, Code: got.code}
 		}

@@ -42,8 +42,8 @@ func portNow(s app.Status, page Page) int {
 	return 0
 }
 
-// ask makes the nth request for a page of s. The instances take turns, and one that sleeps is woken.
-func (p Prober) ask(ctx context.Context, s app.Status, page Page, n int, timeout time.Duration) answer {
+// request makes the nth request for a page of s. The instances take turns, and one that sleeps is woken.
+func (p Prober) request(ctx context.Context, s app.Status, page Page, n int, timeout time.Duration) answer {
 	port := portNow(s, page)
 	instances := slices.DeleteFunc(servingInstances(s), func(in app.Instance) bool {
 		return !slices.ContainsFunc(in.Ports, func(mapping app.PortMapping) bool { return mapping.Container == port })
