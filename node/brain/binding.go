@@ -15,7 +15,6 @@ import (
 	"lattice/node/host/address"
 	"lattice/node/host/systemd"
 	"lattice/node/replica/quorum"
-	"lattice/node/replica/state"
 )
 
 // A binding keeps the filter of all the process's ports in step with its config.Binding. It is safe for concurrent use.
@@ -33,7 +32,7 @@ type binding struct {
 // openBinding decides who may connect, and makes cfg open its ports accordingly. The caller has locked the data directory.
 func openBinding(cfg *config.BrainConfig, hasCell bool, log *slog.Logger) (*binding, error) {
 	dir := brainDir(cfg.Common)
-	b := &binding{file: filepath.Join(dir, state.BindingFile), floating: cfg.Router.FloatingAddresses, log: log}
+	b := &binding{file: filepath.Join(dir, quorum.BindingFile), floating: cfg.Router.FloatingAddresses, log: log}
 
 	var saved config.Binding
 	err := atomicfile.ReadJSON(b.file, &saved)
@@ -66,6 +65,13 @@ func openBinding(cfg *config.BrainConfig, hasCell bool, log *slog.Logger) (*bind
 	}
 	cfg.Net.Filter = &b.filter
 	return b, b.applyFilter()
+}
+
+// shareBinding makes a cell's ports and address follow what openBinding has decided for its machine.
+func shareBinding(bound config.BrainConfig, c *config.CellConfig) {
+	c.Net = bound.Net
+	c.Advertise = bound.Advertise
+	c.FollowAddress = bound.FollowAddress
 }
 
 // saveAtStart saves the binding if it has changed. A full disk only stops the start if the next one would be more open.

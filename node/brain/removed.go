@@ -123,6 +123,11 @@ func goOnAsCell(
 		return errors.Join(restarting, systemd.Ready()) // or `systemctl start` would report a failure
 	}
 
+	if _, err := openBinding(&cfg.Brain, true, log); err != nil {
+		return err
+	}
+	shareBinding(cfg.Brain, &cfg.Cell)
+
 	log.Warn("this machine was removed from the brains of its cluster, and continues as a cell with a router")
 	cfg.Cell.Router = &cfg.Brain.Router
 	if cfg.Brain.Token == "" { // without a token to become a brain again, --join tells the cell where the brain is

@@ -136,9 +136,7 @@ func runWithCell(
 	}
 	defer b.close()
 
-	// The binding may have changed the address, and the cell's ports follow it too.
-	cfg.Cell.Net, cfg.Cell.Advertise = b.cfg.Net, b.cfg.Advertise
-	cfg.Cell.FollowAddress = b.cfg.FollowAddress
+	shareBinding(b.cfg, &cfg.Cell)
 	c := cell.New(cfg.Cell, host, b.disk, version, log)
 	defer c.Close()
 

@@ -93,3 +93,29 @@ func TestNewClusterOnlyAnswersItsMachine(t *testing.T) {
 	h.up()
 	laptop.expectPorts(h.addr, listenedPorts...)
 }
+
+func TestRemovedBrainKeepsItsAddress(t *testing.T) {
+	tier.Long(t, "brains")
+	t.Parallel()
+	l := newLab(t, "one", "two", "laptop")
+	one, two := l.host("one"), l.host("two")
+	two.in.KeepsDefaultBind = true
+
+	const public = "10.99.0.12"
+	l.run("ip", "-n", two.ns, "address", "add", public+"/24", "dev", "eth0")
+	expectCellAtOneAddress := func() {
+		t.Helper()
+		l.host("laptop").expectPorts(two.addr, "80", "443", "7946", "7947")
+		l.host("laptop").expectPorts(public)
+	}
+
+	one.up()
+	token := two.write("token", one.ltc("token", "create", "--brain"))
+	p := two.up("--join", one.addr, "--token-file", token, "--bind", two.addr)
+	one.ltc("brains", "remove", two.name)
+	expectCellAtOneAddress()
+
+	p.stop()
+	two.up()
+	expectCellAtOneAddress()
+}

@@ -111,7 +111,7 @@ func RestoreWith(cfg config.Common, r io.Reader, replace bool, prepare func(*sto
 // keepMachineFiles copies the files that are about this machine from the brain in dir to fresh. So the same command still starts
 // the brain, and a restore doesn't open a cluster that has been closed since the backup.
 func keepMachineFiles(dir, fresh string) error {
-	for _, name := range []string{quorum.JoinedFile, state.BindingFile} {
+	for _, name := range []string{quorum.JoinedFile, quorum.BindingFile} {
 		content, err := os.ReadFile(filepath.Join(dir, name))
 		if err != nil {
 			continue

@@ -15,6 +15,7 @@ import (
 	"lattice/app"
 	"lattice/auth"
 	"lattice/node/config"
+	"lattice/node/replica/quorum"
 	"lattice/node/replica/state"
 	"lattice/node/run"
 	"lattice/store"
@@ -179,7 +180,7 @@ func TestOldBackupsAreRefused(t *testing.T) {
 
 func TestRestoreOpensNoCluster(t *testing.T) {
 	cfg, _ := newBrainDir(t)
-	bindingIn := func(dataDir string) string { return filepath.Join(dataDir, "brain", state.BindingFile) }
+	bindingIn := func(dataDir string) string { return filepath.Join(dataDir, "brain", quorum.BindingFile) }
 	if err := os.WriteFile(bindingIn(cfg.DataDir), []byte("the backup's"), 0o600); err != nil {
 		t.Fatal(err)
 	}

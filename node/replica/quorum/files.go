@@ -26,6 +26,9 @@ const (
 	// JoinedFile has the ID of the token with which the brain has joined. So the same command restarts the brain, even
 	// after the brain was removed or has become the only brain.
 	JoinedFile = "joined-with"
+
+	// BindingFile has the machine's config.Binding, which still counts after the brain was removed.
+	BindingFile = "bind.json"
 )
 
 // A memberFile holds a brain's knowledge of the group before etcd runs.
@@ -108,7 +111,8 @@ func Retire(dir string) (movedTo string, err error) {
 	}
 
 	entries, err := os.ReadDir(dir)
-	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return e.Name() == MemberFile || e.Name() == JoinedFile })
+	staying := []string{MemberFile, JoinedFile, BindingFile}
+	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return slices.Contains(staying, e.Name()) })
 	if err != nil || len(entries) == 0 {
 		return "", err
 	}

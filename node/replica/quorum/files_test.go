@@ -56,7 +56,7 @@ func TestOpenKeepsTheCopyThatCounts(t *testing.T) {
 }
 
 func TestRetireDeletesNothing(t *testing.T) {
-	dir := dirWith(t, "etcd images joined-with member.json store.key", `{"id":"1","name":"a"}`)
+	dir := dirWith(t, "bind.json etcd images joined-with member.json store.key", `{"id":"1","name":"a"}`)
 	movedTo, err := Retire(dir)
 	if err != nil || listing(t, movedTo) != "etcd images member.json store.key" {
 		t.Fatalf("got %q, %v", movedTo, err)

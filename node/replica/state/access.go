@@ -18,9 +18,6 @@ const (
 	HistoryFile = "history"
 )
 
-// BindingFile, in a brain's directory, has its config.Binding.
-const BindingFile = "bind.json"
-
 // Access holds the addresses and credentials that a client needs to connect to a brain.
 type Access struct {
 	LocalAPI, API     string // URLs for this machine, and for others
