@@ -81,6 +81,9 @@ func FilesWith(
 		if err := confirmDirectory(e, f, apply.LiveApps(state.Apps)); err != nil {
 			return nil, err
 		}
+		if err := f.ConfirmOverrides(e, first.Updates(), state); err != nil {
+			return nil, err
+		}
 	}
 	if err := beforeImages(first); err != nil {
 		return nil, err

@@ -23,8 +23,15 @@ func withDeclaredDatabases(provided map[string]string, files []compose.File) map
 	return all
 }
 
-// hiddenBindings warns of the services that have a value of their own in the variable of a binding.
-func hiddenBindings(p compose.Project, project string, bound app.BoundVariables) (warnings []string) {
+// A hiddenBinding is a database that an app is bound to, but doesn't get, because the variable has another value.
+type hiddenBinding struct{ app, database, variable string }
+
+func (h hiddenBinding) String() string {
+	return fmt.Sprintf("%s is bound to the database %s, but gets another %s from your files, your shell or 'ltc env': "+
+		"to use the database, remove that value", h.app, h.database, h.variable)
+}
+
+func hiddenBindings(p compose.Project, project string, bound app.BoundVariables) (hidden []hiddenBinding) {
 	for _, s := range p.Specs {
 		name := app.JoinName(s.App.Name, project)
 		services := map[string]string{}
@@ -38,12 +45,11 @@ func hiddenBindings(p compose.Project, project string, bound app.BoundVariables)
 
 		for _, variable := range slices.Sorted(maps.Keys(services)) {
 			if value, isSet := s.App.Env[variable]; isSet && len(vcap.Referenced(value)) == 0 {
-				warnings = append(warnings, fmt.Sprintf("%s is bound to the database %s, but gets another %s from your files, your shell or "+
-					"'ltc env': to use the database, remove that value", name, services[variable], variable))
+				hidden = append(hidden, hiddenBinding{name, services[variable], variable})
 			}
 		}
 	}
-	return warnings
+	return hidden
 }
 
 // WithBindings returns the build of the directory with the variables of bindings among its arguments, unless those have other values.

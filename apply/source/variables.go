@@ -32,8 +32,9 @@ type loadedVariables struct {
 	bound     app.BoundVariables
 	err       error // why the cluster couldn't be asked
 
-	use  compose.VariableUse
-	load func(more map[string]string) (compose.Project, error) // loads the project again, with more variables
+	use    compose.VariableUse
+	hidden []hiddenBinding
+	load   func(more map[string]string) (compose.Project, error) // loads the project again, with more variables
 }
 
 // variablesOf returns the stored values of a project.
@@ -100,6 +101,7 @@ func (d *Files) loadProject(ctx context.Context, dir string, files []compose.Fil
 	}
 
 	v.use = p.Variables
+	v.hidden = hiddenBindings(p, v.project, v.bound)
 	d.variables = append(d.variables, v)
 	d.variablesErr = cmp.Or(d.variablesErr, v.err)
 	for _, s := range p.Specs {
@@ -108,7 +110,9 @@ func (d *Files) loadProject(ctx context.Context, dir string, files []compose.Fil
 	if IsFromProcfile(dir) {
 		completeProcesses(p.Specs, v.project, app.ProjectVariables{Values: v.stored.Own, Bound: v.bound})
 	}
-	d.Warnings = append(d.Warnings, hiddenBindings(p, v.project, v.bound)...)
+	for _, hidden := range v.hidden {
+		d.Warnings = append(d.Warnings, hidden.String())
+	}
 	if names := v.use.Shadowed; len(names) > 0 {
 		d.Warnings = append(d.Warnings, fmt.Sprintf("your shell or env file overrides the project's value of %s; "+
 			"Git, the dashboard and 'ltc env' deploy the project's value", strings.Join(names, ", ")))
