@@ -54,10 +54,10 @@ func parseHerokuFile(text string) Processes {
 	for process := range file.Build.Docker {
 		all[process] = nil
 	}
-	delete(all, releaseProcess) // its image only runs if the file has a command for it
+	delete(all, ReleaseProcess) // its image only runs if the file has a command for it
 	maps.Copy(all, file.Run)
 	if file.Release != nil {
-		all[releaseProcess] = file.Release
+		all[ReleaseProcess] = file.Release
 	}
 
 	for _, process := range slices.Sorted(maps.Keys(all)) {
@@ -67,7 +67,7 @@ func parseHerokuFile(text string) Processes {
 			build = WebProcess
 		}
 
-		isRunnable := procfile.IsType(process) && (command != "" || process != releaseProcess)
+		isRunnable := procfile.IsType(process) && (command != "" || process != ReleaseProcess)
 		if isRunnable && isDefaultDockerfile(file.Build.Docker[build]) {
 			p.Commands[process] = command
 			continue

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pelletier/go-toml/v2"
+
 	"lattice/app"
 	"lattice/apply/localpath"
 	"lattice/internal/printable"
@@ -77,6 +79,28 @@ func warnOfIgnoredSettings(dir string, have app.ProjectVariables) (warnings []st
 		}
 	}
 	return warnings
+}
+
+// migrationSettings are where other platforms have the command that runs before a deploy, and that Lattice doesn't run.
+var migrationSettings = []struct {
+	file, key string
+	decode    func([]byte, any) error
+}{
+	{"app.json", "scripts.dokku.predeploy", json.Unmarshal},
+	{"railway.toml", "deploy.preDeployCommand", toml.Unmarshal},
+}
+
+// checkNoOtherMigration refuses a directory with one of the migrationSettings, because new code would start on the old schema.
+func checkNoOtherMigration(dir string) error {
+	for _, s := range migrationSettings {
+		var value any
+		file, _ := ReadFile(nil, filepath.Join(dir, s.file)) // as in warnOfIgnoredSettings
+		if s.decode(file.Content, &value) == nil && isFilled(settingAt(value, s.key)) {
+			return app.Invalid("nothing was deployed, because %s in %s wouldn't run: "+
+				"make it the release process of a Procfile, beside web, or remove it", s.key, s.file)
+		}
+	}
+	return nil
 }
 
 // unmetEntries has, for some keys of app.json, the function that names the entries which a project lacks.

@@ -13,7 +13,7 @@ func TestIgnoredSettingsAreNamed(t *testing.T) {
 	have := app.ProjectVariables{Values: map[string]app.Variable{"SET": {}}, Bound: app.BoundVariables{"web": {"DATABASE_URL": "db"}}}
 	for _, c := range []struct{ file, text, want string }{
 		{"app.json", `{"cron": [{"command": "python task.py", "schedule": "0 5 * * *"}]}`, "cron in app.json is ignored"},
-		{"app.json", `{"scripts": {"dokku": {"predeploy": "migrate"}}}`, "scripts in app.json is ignored"},
+		{"app.json", `{"scripts": {"postdeploy": "seed"}}`, "scripts in app.json is ignored"},
 		{"app.json", `{"name": "shop", "addons": [], "env": {}}`, ""},
 		{"app.json", `{"addons": ["heroku-postgresql:mini"], "env": {"SET": "1", "MAY": {"required": false}}}`, ""},
 		{"app.json", `{"addons": [{"plan": "heroku-postgresql"}, "heroku-redis", "sendgrid"]}`, "addons (heroku-redis, sendgrid) in"},

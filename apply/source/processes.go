@@ -52,6 +52,11 @@ func ReadProcesses(from Buildable, have app.ProjectVariables) (Processes, error)
 		found.Warnings = append(found.Warnings, "the Procfile is ignored, as on Heroku, because heroku.yml has build.docker")
 	}
 
+	if found.Commands[ReleaseProcess] == "" {
+		if err := checkNoOtherMigration(from.Dir); err != nil {
+			return Processes{}, err
+		}
+	}
 	found.Warnings = append(found.Warnings, warnOfIgnoredSettings(from.Dir, have)...)
 
 	isGo := slices.Contains(LanguagesIn(from.Dir), buildpacks.LanguageGo)
@@ -73,7 +78,7 @@ func parseProcfile(text string) Processes {
 	return p
 }
 
-// parseRailwayFile returns no commands unless the file has one to start the app.
+// parseRailwayFile returns no commands if the file has none. Without one to start the app, the image's own runs.
 func parseRailwayFile(text string) Processes {
 	var file struct {
 		Deploy struct {
@@ -81,13 +86,16 @@ func parseRailwayFile(text string) Processes {
 			PreDeployCommand any // a command line, or a list of them
 		}
 	}
-	if json.Unmarshal([]byte(text), &file) != nil || strings.TrimSpace(file.Deploy.StartCommand) == "" {
+	err := json.Unmarshal([]byte(text), &file)
+	start := strings.TrimSpace(file.Deploy.StartCommand)
+	release := strings.Join(textsOf(file.Deploy.PreDeployCommand), " && ")
+	if err != nil || start+release == "" {
 		return Processes{}
 	}
 
-	commands := map[string]string{WebProcess: file.Deploy.StartCommand}
-	if release := strings.Join(textsOf(file.Deploy.PreDeployCommand), " && "); release != "" {
-		commands[releaseProcess] = release
+	commands := map[string]string{WebProcess: start}
+	if release != "" {
+		commands[ReleaseProcess] = release
 	}
 	return Processes{File: "railway.json", Commands: commands}
 }

@@ -57,6 +57,25 @@ func TestWhichFileHasTheProcesses(t *testing.T) {
 	}
 }
 
+func TestMigrationsOfOtherPlatformsAreNotSkipped(t *testing.T) {
+	for name, text := range map[string]string{
+		"app.json":     `{"scripts": {"dokku": {"predeploy": "migrate"}}}`,
+		"railway.toml": "[deploy]\npreDeployCommand = ['migrate']\n",
+	} {
+		dir := t.TempDir()
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := ReadProcesses(ReadBuildable(dir), app.ProjectVariables{}); err == nil || !strings.Contains(err.Error(), name) {
+			t.Errorf("%s: got %v, want a refusal", name, err)
+		}
+
+		if p := readProcessesIn(t, map[string]string{name: text, "Procfile": "release: migrate"}); p.Commands[ReleaseProcess] != "migrate" {
+			t.Errorf("%s with the Procfile that the error advises: got %+v", name, p)
+		}
+	}
+}
+
 func TestProgramsAreFoundInTheImage(t *testing.T) {
 	type files = map[string]string
 	goSource := files{"go.mod": "", "bin/setup": ""}
@@ -104,7 +123,8 @@ func TestParseRailwayFile(t *testing.T) {
 		`{"deploy": {"startCommand": "a"}}`:                                     "map[web:a]",
 		`{"deploy": {"startCommand": "a", "preDeployCommand": "b"}}`:            "map[release:b web:a]",
 		`{"deploy": {"startCommand": "a", "preDeployCommand": ["b", "", "c"]}}`: "map[release:b && c web:a]",
-		`{"deploy": {"preDeployCommand": "b"}}`:                                 "map[]",
+		`{"deploy": {"preDeployCommand": "b"}}`:                                 "map[release:b web:]",
+		`{"deploy": {}}`:                                                        "map[]",
 		`[`:                                                                     "map[]",
 	} {
 		if got := fmt.Sprint(parseRailwayFile(text).Commands); got != want {
@@ -146,7 +166,7 @@ func FuzzParseHerokuFile(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		for process, command := range parseHerokuFile(text).Commands {
-			if !procfile.IsType(process) || (process == releaseProcess && command == "") {
+			if !procfile.IsType(process) || (process == ReleaseProcess && command == "") {
 				t.Errorf("%q has the process %q with the command %q", text, process, command)
 			}
 		}

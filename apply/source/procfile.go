@@ -24,7 +24,7 @@ const ProcfileName = "Procfile"
 // Process types that have a meaning.
 const (
 	WebProcess     = "web"     // gets the requests
-	releaseProcess = "release" // runs once, before the others get a new version
+	ReleaseProcess = "release" // runs once, before the others get a new version
 )
 
 // ProcfileDir has a directory for each Compose file that is made from a Procfile. It's beside the checkout, so that the file gets into no
@@ -143,13 +143,13 @@ func (p ProcfileApp) service(process string) map[string]any {
 		s["entrypoint"] = commandOf(line)
 	}
 
-	if process == releaseProcess {
+	if process == ReleaseProcess {
 		s["restart"] = "no"
 		return s
 	}
 	s["restart"] = "always"
-	if p.Processes[releaseProcess] != "" {
-		s["depends_on"] = map[string]any{p.ServiceName(releaseProcess): map[string]string{"condition": "service_completed_successfully"}}
+	if p.Processes[ReleaseProcess] != "" {
+		s["depends_on"] = map[string]any{p.ServiceName(ReleaseProcess): map[string]string{"condition": "service_completed_successfully"}}
 	}
 	if process == WebProcess {
 		host := app.App{Name: app.JoinName(p.ServiceName(process), p.Project)}.DefaultHost(0)

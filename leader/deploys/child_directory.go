@@ -194,7 +194,7 @@ func (c *child) checkNoProcesses() error {
 }
 
 // warnOfProcfile tells the user what an existing single app doesn't get from a Procfile. Starting other processes unasked could run a
-// migration twice, or a second worker.
+// migration twice, or a second worker. But new code must not start without its migration, so a release process is an error.
 func (c *child) warnOfProcfile(p source.ProcfileApp, file string) error {
 	unused := slices.Sorted(maps.Keys(p.Processes))
 	if p.Recipe == source.FromBuildpacks || p.Processes[source.WebProcess] == "" {
@@ -209,6 +209,12 @@ func (c *child) warnOfProcfile(p source.ProcfileApp, file string) error {
 	if err != nil {
 		return err
 	}
+	if slices.Contains(unused, source.ReleaseProcess) {
+		c.Progress.Info("To use %s, add this as compose.yaml, and deploy with --project %s:\n%s", file, p.Project, content)
+		return app.Invalid("nothing was deployed, because %s was created as a single app, so the release process in %s wouldn't run: "+
+			"add the Compose file above, or remove that process", c.singleApp(), file)
+	}
+
 	c.Progress.Warn("%s was created as a single app, so these processes in %s aren't used: %s",
 		c.singleApp(), file, strings.Join(unused, ", "))
 	c.Progress.Info("To use them, add this as compose.yaml, and deploy with --project %s:\n%s", p.Project, content)

@@ -168,6 +168,9 @@ func TestPrintedComposeFiles(t *testing.T) {
 		"failing": {"missing", `! ltc deploy 2>../out; sed '1,/own command:$/d' ../out >compose.yaml`, "web-failing"},
 		"single": {httpd, `mv Procfile ..; ltc deploy; mv ../Procfile .; ltc deploy >../out 2>&1
 			sed '1,/^To use them/d; /^Using/,$d' ../out >compose.yaml`, "single"},
+		"migrating": {httpd + "\nrelease: /bin/busybox true", `mv Procfile ..; ltc deploy; mv ../Procfile .
+			if ltc deploy >../out 2>&1; then exit 1; fi
+			sed '1,/^To use the Procfile/d; /nothing was deployed/,$d' ../out >compose.yaml`, "migrating"},
 	} {
 		procfile := "web: " + c.web + "\nworker: /bin/busybox sleep 9999\n"
 		dir := h.folder(name, map[string]string{"Dockerfile": dockerfile, "Procfile": procfile, "index.html": name})
