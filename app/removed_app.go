@@ -9,6 +9,8 @@ type RemovedApp struct {
 	Set   string `json:"set,omitempty"` // as in App.ApplySet
 	Image string `json:"image"`         // to recognize the app under another name
 
+	Pattern string `json:"pattern,omitempty"` // the Follow.Tags by which Image may be newer than the file's
+
 	HostLabel string   `json:"host_label,omitempty"`                   // as in App
 	Ports     []int    `json:"ports,omitempty"`                        // as in Spec
 	Routes    []Route  `json:"routes,omitempty"`                       // without any options but the protections that no file had set
@@ -26,6 +28,7 @@ func (r RemovedApp) App() App {
 	a := App{Name: r.Name}
 	a.ApplySet = r.Set
 	a.Image = r.Image
+	a.Follow.Tags = r.Pattern
 	a.HostLabel = r.HostLabel
 	a.Ports = r.Ports
 	a.Routes = r.Routes
@@ -37,6 +40,9 @@ func (r RemovedApp) App() App {
 
 func (a App) asRemoved() RemovedApp {
 	r := RemovedApp{Name: a.Name, Set: a.ApplySet, Image: a.Image, HostLabel: a.HostLabel, Ports: a.Ports, ImageVolumes: a.ImageVolumes}
+	if a.Follow.HasPattern() && !a.Follow.Notify {
+		r.Pattern = a.Follow.Tags
+	}
 	if password := a.accessPassword(); !a.isFromFile(password) {
 		r.BasicAuth = password.values()
 	}

@@ -45,15 +45,11 @@ func keepFollowed(a *app.App, have app.App, project app.Project, tag app.ImageTa
 // checkDowngrade returns a note if a has an older tag than have, the current app, has reached by following a pattern.
 // For an app with data, a downgrade is an error, because the older version may not understand the data.
 func checkDowngrade(a, have app.App) (note string, err error) {
-	repository, named := imagetag.Split(a.Image)
-	hadRepository, running := imagetag.Split(have.Image)
-	f := have.Follows()
-	isVersion := imagetag.Newest("x", named, []string{named}) != ""
-	if !f.HasPattern() || f.Notify || repository != hadRepository || named == running || !isVersion ||
-		imagetag.Newest(f.Tags, named, []string{named, running}) != running {
+	if !undoesUpdates(a, have) {
 		return "", nil
 	}
 
+	f := have.Follows()
 	writable := func(v app.Volume) bool { return !v.ReadOnly && v.Source != app.NoVolume }
 	if !slices.ContainsFunc(slices.Concat(have.Volumes, have.ImplicitVolumes()), writable) {
 		return fmt.Sprintf("%s no longer follows %s, so it goes back from %s to %s", a.Name, f.Tags, have.Image, a.Image), nil
@@ -61,6 +57,33 @@ func checkDowngrade(a, have app.App) (note string, err error) {
 
 	return "", fmt.Errorf("%s would no longer follow %s, and go back to an older version that may not understand the data in its volumes: "+
 		"put %s into the file, or go back first with 'ltc update %[1]s --image %[4]s'", a.Name, f.Tags, have.Image, a.Image)
+}
+
+// checkDowngradeAfterDown is checkDowngrade for an app that was removed, and finds its data again.
+func checkDowngradeAfterDown(a app.App, state apply.State) error {
+	project := state.Project(app.ProjectOf(a.Name))
+	removed := project.RemovedApp(a.Name)
+	exists := func(v app.Volume) bool {
+		return apply.FindVolume(state.Volumes, v.Key(a.Name, 0)).VolumeKey != app.VolumeKey{}
+	}
+	if cmp.Or(a.Follow, project.Follow).HasPattern() || !undoesUpdates(a, removed) || !slices.ContainsFunc(removed.Volumes, exists) {
+		return nil
+	}
+
+	return fmt.Errorf("%s was updated to %s before it was removed, and %s may not understand the data in its volumes: "+
+		"put the newer version into the file", a.Name, removed.Image, a.Image)
+}
+
+// undoesUpdates reports whether a has an older tag than the one that have has reached by following a pattern.
+func undoesUpdates(a, have app.App) bool {
+	repository, named := imagetag.Split(a.Image)
+	hadRepository, running := imagetag.Split(have.Image)
+	f := have.Follows()
+	isVersion := imagetag.Newest("x", named, []string{named}) != ""
+	if !f.HasPattern() || f.Notify || repository != hadRepository || named == running || !isVersion {
+		return false
+	}
+	return imagetag.Newest(f.Tags, named, []string{named, running}) == running
 }
 
 // FollowWarnings names the services that would stay behind when another service with their image is updated automatically.

@@ -146,7 +146,7 @@ func New(f *source.Files, layout directories.Layout, state apply.State, o Option
 		spec.HasInstances = spec.HasInstances || o.Reset
 		s, err := NewStep(spec, live, f.Set)
 		note, downgrade := checkDowngrade(spec.App, live[spec.App.Name])
-		if err = cmp.Or(err, downgrade); err != nil {
+		if err = errors.Join(err, downgrade, checkDowngradeAfterDown(spec.App, state)); err != nil {
 			problems = append(problems, err.Error())
 			continue
 		}
@@ -274,6 +274,10 @@ func (d *Deployment) resolve(spec manifest.Spec, have app.App, state apply.State
 			return d.keepProtections(merge.DeployImage(spec.App.Image, env, spec.App.Blank()), have, state.Apps), nil
 		}
 		return merge.DeployImage(spec.App.Image, env, have), nil
+	}
+
+	if err := checkOwnPorts(spec.App, have, state); err != nil {
+		return app.App{}, err
 	}
 
 	spec.App = source.WithRouteOptions(d.fitToCluster(spec.App, have, state), have, spec.RouteOptions)

@@ -185,7 +185,7 @@ func TestPlanIsPureAndSettles(t *testing.T) {
 	f, err := source.Load(t.Context(), source.Source{Dir: writeFiles(t, map[string]string{"compose.yaml": `{name: shop,
 		volumes: {data: {external: true}},
 		services: {agent: {image: nginx, deploy: {mode: global}},
-			web: {image: nginx, ports: ["7000:80", "7001:81"], volumes: ["data:/data"]}}}`})})
+			web: {image: nginx, ports: ["6980-7000:6980-7000", "7001:81"], volumes: ["data:/data"]}}}`})})
 	if err != nil {
 		t.Fatal(err)
 	}
