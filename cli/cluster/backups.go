@@ -94,8 +94,8 @@ Only admins can change a plan that an admin has set, or delete its backups.` + v
 		for _, name := range names {
 			a, _ := appWithData(cmd.Context(), c, st.FullName(name))
 			if p.Cron != "" && slices.ContainsFunc(doctor.WrittenDirectories(a), app.Volume.IsGranted) {
-				st.Warn("only the plan of a project or the cluster covers the directories that %s mounts: use --project %s",
-					a.Name, app.ProjectOf(a.Name))
+				return app.Invalid("no plan was set, because it would leave out the directories that %s mounts: "+
+					"use --project %s instead of the app's name, or name a single volume, as in %[1]s/VOLUME", a.Name, app.ProjectOf(a.Name))
 			}
 		}
 

@@ -65,6 +65,7 @@ volumes: {rows: {}}
 	}
 
 	h.ltc("volume", "backups", "passphrase", "--passphrase-file", dir+"/phrase")
+	h.refuses("use --project shop", "volume", "backup", "root.shop", "--every", "@daily")
 	h.ltc("volume", "backup", "--project", "shop")
 	for name, flags := range map[string][]string{"now": nil, "saved": {"--backup", "latest"}} {
 		t.Log(h.ltc(append([]string{"fork", "shop", name}, flags...)...))
