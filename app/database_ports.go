@@ -8,16 +8,18 @@ import (
 	"lattice/app/imagetag"
 )
 
-// nonHTTPDatabasePorts are the standard ports of SQL Server, Oracle, MySQL, PostgreSQL, Redis, Memcached, MongoDB and MySQL's X Protocol.
-var nonHTTPDatabasePorts = []int{1433, 1521, 3306, 5432, 6379, 11211, 27017, 33060}
+// nonHTTPDatabasePorts are the standard ports of SQL Server, Oracle, MySQL, PostgreSQL, Redis, Cassandra, Memcached, CockroachDB, MongoDB,
+// RethinkDB and MySQL's X Protocol.
+var nonHTTPDatabasePorts = []int{1433, 1521, 3306, 5432, 6379, 9042, 11211, 26257, 27017, 28015, 33060}
 
 // databaseImages are the last parts of the names of images that only run a database. Those that speak HTTP can't be told by their ports:
 // Home Assistant has the same one as ClickHouse.
 var databaseImages = []string{
-	"cassandra", "clickhouse", "clickhouse-server", "cockroach", "couchdb", "dragonfly", "elasticsearch", "influxdb", "keydb", "mariadb",
-	"memcached", "mongo", "mongodb", "mongodb-community-server", "mysql", "mysql-server", "neo4j", "opensearch", "percona",
-	"percona-server", "pgbouncer", "pgvector", "postgis", "postgres", "postgresql", "qdrant", "redis", "redis-stack", "redis-stack-server",
-	"scylla", "timescaledb", "timescaledb-ha", "valkey",
+	"arangodb", "cassandra", "chroma", "clickhouse", "clickhouse-server", "cockroach", "couchbase", "couchdb", "dragonfly",
+	"dynamodb-local", "elasticsearch", "etcd", "ferretdb", "firebird", "influxdb", "keydb", "mariadb", "meilisearch", "memcached", "milvus",
+	"mongo", "mongodb", "mongodb-community-server", "mysql", "mysql-server", "neo4j", "opensearch", "percona", "percona-server",
+	"pgbouncer", "pgvector", "postgis", "postgres", "postgresql", "qdrant", "questdb", "redis", "redis-stack", "redis-stack-server",
+	"rethinkdb", "scylla", "solr", "surrealdb", "timescaledb", "timescaledb-ha", "typesense", "valkey", "weaviate", "yugabyte",
 }
 
 // RunsDatabase reports whether a is a managed database, or has the image of a database.
