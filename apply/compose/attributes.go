@@ -118,7 +118,7 @@ var differences = []difference{
 
 // refusals are unsupported attributes that would change a service's behavior, each with an alternative.
 var refusals = []struct{ attributes, advice string }{
-	{".use_api_socket", "there is no Docker here: 'ltc cell token' creates a token for the API of Lattice"},
+	{".use_api_socket", "there is no Docker here: 'ltc token add NAME' creates a token for the API of Lattice"},
 	{".models", "run the model as a service"},
 	{".volumes.[].image", "make it a separate volume"},
 	{".build.ssh", "builds can't use your local SSH keys: first clone what the build needs into its context"},

@@ -89,7 +89,7 @@ func newPreviewDisable(st *cmdutil.Streams) *cobra.Command {
 	return &cobra.Command{
 		Use:     "disable PROJECT",
 		Short:   "Stop giving branches previews",
-		Long:    "Stop giving branches previews, and reset the settings for them. Existing previews expire after 7 days.",
+		Long:    "Stop giving branches previews, and reset the settings for them. Existing previews expire after 7 days without use.",
 		Example: st.Program + " fork preview disable shop",
 		Args:    cmdutil.RangeArgs(1, 1, "a PROJECT"),
 		RunE: cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -99,8 +99,8 @@ func newPreviewDisable(st *cmdutil.Streams) *cobra.Command {
 			if _, err := c.ChangeForkSettings(ctx, args[0], app.ForkSettingsChange{Previews: &app.PreviewSettings{}}); err != nil {
 				return err
 			}
-			st.Success(args[0], "Previews of %s are off. Existing ones expire in 7 days; '%s fork preview remove %[1]s BRANCH' removes one now.",
-				args[0], st.Program)
+			st.Success(args[0], "Previews of %s are off. Existing ones expire after 7 days without use; "+
+				"'%s fork preview remove %[1]s BRANCH' removes one now.", args[0], st.Program)
 			return nil
 		}),
 	}
