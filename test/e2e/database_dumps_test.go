@@ -46,6 +46,9 @@ func TestDatabaseDumps(t *testing.T) {
 
 func (u databaseUser) importFromMySQL() {
 	u.isRefused("ltc database import db mysql.sql", "ST_X and ST_Y would be exchanged in: places.at")
+	u.sh(`sed -e 's|/\*!80003 SRID 4326 \*/||' -e "/^INSERT/a UPDATE places SET at = 0x%s;" mysql.sql >values.sql`,
+		"E61000000101000000000000000000F03F0000000000000040") // a point with the SRID 4326
+	u.isRefused("ltc database import db values.sql", "ST_X and ST_Y would be exchanged in: places.at")
 	has(u.t, u.sh("ltc database import db mysql.sql --inexact"),
 		"position for replication", "ST_X and ST_Y are exchanged: places.at", "NOT NULL")
 	has(u.t, u.send("db", "CREATE TABLE visits (place char(36) REFERENCES places (id)); SELECT id FROM places"), "utf8mb4_0900_ai_ci")

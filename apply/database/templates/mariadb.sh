@@ -70,7 +70,7 @@ restore() {
 	need_database
 	! lacks_end || die "The dump is cut off: its last line is missing."
 	[ "$(grep -aoE "^$use" "$work/input" | sed -E 's/^... +|`//g' | sort -u | wc -l)" -le 1 ] || die "The dump has several databases. Dump and import one at a time."
-	[ "${LATTICE_INEXACT:-}" = true ] || refuse_exchanged_axes
+	[ "${LATTICE_INEXACT:-}" = true ] || refuse_exchanged_axes "$(columns_matching '!80003 SRID 4[0-9][0-9][0-9] ')"
 
 	sql -e 'DO 1' "$database" 2>/dev/null || note_new
 	sql -e "CREATE DATABASE IF NOT EXISTS \`$database\`"
@@ -86,6 +86,10 @@ restore() {
 		-e "$generated_not_null" -e "$any_database" -e "$any_sequence" -e "$any_definer" "$work/input"
 	within_room run_dump
 	[ -n "$(renames lattice_import x)" ] || grep -aq '^-- Dump completed' "$work/input" || die "The dump has no tables."
+	if [ "${LATTICE_INEXACT:-}" != true ] && is_new_mysql; then
+		geographic=$(with_geographic_values)
+		refuse_exchanged_axes "$(echo "$geographic" | first_five)"
+	fi
 
 	owner=$(sql -e "SELECT concat('\`', user, '\`@\`', host, '\`') FROM mysql.db
 		WHERE '$database' LIKE db AND user <> '' AND trigger_priv = 'Y' LIMIT 1")
@@ -158,11 +162,20 @@ describe_differences() {
 	columns_with '!80016 NOT ENFORCED' "MariaDB enforces all checks"
 }
 
-# refuse_exchanged_axes fails if a column from MySQL has a geographic system. Those have the numbers from 4000 to 4999, with few exceptions.
+# refuse_exchanged_axes fails if $1 names any columns from MySQL with a geographic system. Those systems have the numbers from 4000 to
+# 4999, with few exceptions.
 refuse_exchanged_axes() {
-	found=$(columns_matching '!80003 SRID 4[0-9][0-9][0-9] ')
-	[ -z "$found" ] || die "MySQL has the latitude first, but MariaDB the longitude, so ST_X and ST_Y would be exchanged in: $found." \
+	[ -z "$1" ] || die "MySQL has the latitude first, but MariaDB the longitude, so ST_X and ST_Y would be exchanged in: $1." \
 		"Add --inexact if your queries expect that."
+}
+
+# with_geographic_values prints the imported columns that have values in a geographic system, which a column doesn't have to declare.
+with_geographic_values() {
+	queries=$(sql -e "SELECT concat('SELECT ', quote(concat(table_name, '.', column_name)), ' FROM ', $(quoted table_name),
+			' WHERE ST_SRID(', $(quoted column_name), ') BETWEEN 4000 AND 4999 LIMIT 1;')
+		FROM information_schema.columns JOIN information_schema.tables USING (table_schema, table_name)
+		WHERE table_schema = 'lattice_import' AND data_type RLIKE 'point|linestring|polygon|^geom' AND table_type <> 'VIEW'") &&
+		printf '%s\n' "$queries" | sql lattice_import
 }
 
 # names_other_database sets $former to the dump's name for its database, and succeeds if its code relies on that.
@@ -173,7 +186,7 @@ names_other_database() {
 }
 
 # Only MySQL 8 and later write these.
-is_new_mysql() { definitions | grep -aqE '^/\*!50503 SET |^-- Server version.(8|9)\.|/\*!800[0-9][0-9] '; }
+is_new_mysql() { definitions | grep -aqE '^/\*!50503 SET |^-- Server version:?.(8|9)\.|/\*!800[0-9][0-9] '; }
 
 # columns_matching prints the first columns or constraints that match $1.
 columns_matching() {
