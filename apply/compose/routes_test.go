@@ -49,6 +49,8 @@ func TestSuggestionForTraefikWorksAsPrinted(t *testing.T) {
       - traefik.http.middlewares.lan.ipallowlist.sourcerange=10.0.0.0/8, ::1
       - traefik.http.middlewares.tls.redirectscheme.scheme=https
       - traefik.http.middlewares.slow.ratelimit.average=5
+      - traefik.http.middlewares.sso.forwardauth.address=http://sso
+      - traefik.http.middlewares.zip.compress=true
   web:
     image: web
     labels:
@@ -61,7 +63,11 @@ func TestSuggestionForTraefikWorksAsPrinted(t *testing.T) {
 		{"(Host(`a`) || Host(`b`)) && PathPrefix(`/x`)", "", "a/x:81, b/x:81", ""},
 		{"Host(`a`) || Host(`b`) && PathPrefix(`/x`)", "", "a:81, b/x:81", ""},
 		{"Host(`a`)", "my-auth@docker, lan,tls", "a:81 (redirect-https=true, basic-auth=ann:****, allow=10.0.0.0/8,::1)", "USER_MY_AUTH"},
-		{"Host(`a`)", "slow,sso@file", "a:81 (client-rate-limit=5/s, client-rate-burst=1)", `"sso@file" isn't translated`},
+		{"Host(`a`)", "slow,sso@file", "a:81 (client-rate-limit=5/s, client-rate-burst=1, basic-auth=bob:****)", "ROUTE_USER"},
+		{"Host(`a`)", "sso", "a:81 (basic-auth=bob:****)", `"sso" isn't translated`},
+		{"Host(`a`)", "sso,my-auth", "a:81 (basic-auth=ann:****)", "USER_MY_AUTH"},
+		{"Host(`a`)", "zip", "a:81", `"zip" isn't translated`},
+		{"Host(`a`)", "\n      - traefik.http.routers.web.tls.options=mtls@file", "a:81 (basic-auth=bob:****)", "client certificates"},
 		{"Host(`a`) && !PathPrefix(`/admin`)", "", "none", "no equivalent"},
 		{"Host(`a`) && ClientIP(`10.0.0.1`)", "", "none", "no equivalent"},
 	} {
@@ -73,7 +79,7 @@ func TestSuggestionForTraefikWorksAsPrinted(t *testing.T) {
 
 		_, suggestion, _ := strings.Cut(notes, "replace them with: ")
 		suggestion, _, _ = strings.Cut(suggestion, "\n")
-		p, err = load(t, "services:\n  web:\n    image: web\n    "+suggestion, map[string]string{"USER_MY_AUTH": "ann:x"})
+		p, err = load(t, "services:\n  web:\n    image: web\n    "+suggestion, map[string]string{"USER_MY_AUTH": "ann:x", "ROUTE_USER": "bob:x"})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -90,7 +90,7 @@ func (t *traefikTranslation) addRouter(name string) {
 		t.addMiddleware(options, traefikName(middleware))
 	}
 	if t.own[prefix+"tls.options"] != "" {
-		t.warnings = append(t.warnings, "Traefik's tls.options aren't translated: routes don't check client certificates")
+		t.standInForGuard(options, "Traefik's tls.options aren't translated, and may ask for client certificates")
 	}
 
 	server := "http.services." + service + ".loadbalancer."
@@ -130,10 +130,27 @@ func (t *traefikTranslation) addMiddleware(options map[string]string, name strin
 	case kind == "ratelimit" && setting("average") != "" && rateUnit != "":
 		options["client_rate_limit"] = setting("average") + "/" + rateUnit
 		options["client_rate_burst"] = cmp.Or(setting("burst"), "1")
+	case slices.Contains(openMiddlewares, kind):
+		t.warnings = append(t.warnings, fmt.Sprintf("Traefik's middleware %q isn't translated", name))
 	default:
-		t.warnings = append(t.warnings, fmt.Sprintf("Traefik's middleware %q isn't translated: "+
-			"if it keeps clients out, give the route basic_auth or allow", name))
+		t.standInForGuard(options, fmt.Sprintf("Traefik's middleware %q isn't translated, and may keep clients out", name))
 	}
+}
+
+// openMiddlewares are the kinds of Traefik's middlewares that let every client in.
+var openMiddlewares = strings.Fields(`addprefix buffering circuitbreaker compress contenttype errors grpcweb headers inflightreq
+	passtlsclientcert ratelimit redirectregex redirectscheme replacepath replacepathregex retry stripprefix stripprefixregex`)
+
+// standInForGuard gives a route a password in place of a protection that routes lack, so that following the advice opens nothing.
+func (t *traefikTranslation) standInForGuard(options map[string]string, reason string) {
+	if options["basic_auth"] != "" {
+		t.warnings = append(t.warnings, reason)
+		return
+	}
+
+	options["basic_auth"] = `["${ROUTE_USER:?}"]`
+	t.warnings = append(t.warnings, reason+", so the route has a password instead: "+
+		"set the variable ROUTE_USER to USER:PASSWORD, or remove basic_auth if everybody may visit it")
 }
 
 // extension returns the routes as one line of YAML.
