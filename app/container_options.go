@@ -139,7 +139,7 @@ var (
 	sysctlName     = lazyRegexp(`^(net\.[\w.-]+|fs\.mqueue\.\w+|kernel\.(msgmax|msgmnb|msgmni|sem|shmall|shmmax|shmmni|shm_rmid_forced))$`)
 	stopSignal     = lazyRegexp(`^((SIG)?(ABRT|ALRM|CONT|HUP|INT|IO|KILL|PIPE|PROF|PWR|QUIT|` +
 		`TERM|TRAP|TSTP|URG|USR1|USR2|VTALRM|WINCH|RTMIN(\+([1-9]|1[0-5]))?)|[1-9]|[1-5]\d|6[0-4])$`)
-	tmpfsOption = lazyRegexp(`^(r[ow]|exec|noexec|nosuid|nodev|(no|nodir|rel|strict)atime|` +
+	tmpfsOption = lazyRegexp(`^(r[ow]|exec|noexec|nosuid|nodev|tmpcopyup|(no|nodir|rel|strict)atime|` +
 		`(size|nr_inodes)=\d{1,15}[kKmMgG]?|size=\d{1,3}%|mode=0?[0-7]{3,4}|[ug]id=\d{1,10})$`)
 	dnsOption = lazyRegexp(`^[\w:-]{1,50}$`)
 	cpuSet    = lazyRegexp(`^(\d{1,4}(-\d{1,4})?(,|$)){0,100}$`)

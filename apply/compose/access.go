@@ -219,6 +219,7 @@ func (c converter) applyMountOptions(v *types.ServiceVolumeConfig) {
 		switch name, value, _ := strings.Cut(o, "="); {
 		case o == "ro":
 			v.ReadOnly = true
+		case o == "noexec" && c.project.Volumes[v.Source].DriverOpts["type"] == "tmpfs":
 		case o == "noexec", name == "sec" && value != "sys", name == "xprtsec" && value != "none":
 			c.addUnsupported("volumes %s: volumes don't have the mount option %s: remove it", v.Source, o)
 		}

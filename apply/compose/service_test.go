@@ -154,7 +154,7 @@ volumes:
   bound: {driver: local, driver_opts: {type: none, o: bind, device: /srv/b}}
   memory: {driver_opts: {type: tmpfs, device: tmpfs}}
 `, nil)
-	if err != nil || len(p.Unsupported) > 0 || !slices.Equal(p.Notes, []string{"service bound: volumes memory: it is on disk"}) {
+	if err != nil || len(p.Unsupported) > 0 || len(p.Notes) > 0 {
 		t.Fatalf("got %v, %q, %q", err, p.Unsupported, p.Notes)
 	}
 
@@ -174,7 +174,7 @@ volumes:
 
 	for name, want := range map[string]string{
 		"db": "data:/data:shared /srv/a:/a", "backup": "data:/data:ro,shared other:/a:shared",
-		"logs": "data:/data:shared /srv/a:/a", "bound": "/srv/b:/b memory:/m:shared",
+		"logs": "data:/data:shared /srv/a:/a", "bound": "/srv/b:/b",
 	} {
 		var got []string
 		for _, v := range apps[name].Volumes {
@@ -182,6 +182,28 @@ volumes:
 		}
 		if strings.Join(got, " ") != want {
 			t.Errorf("%s: got volumes %s, want %s", name, got, want)
+		}
+	}
+}
+
+func TestAVolumeOfTypeTmpfsIsInMemoryOrRefused(t *testing.T) {
+	const volumes = "\nvolumes: {mem: {driver_opts: {type: tmpfs, device: tmpfs, o: 'size=8m,uid=7'}}}"
+	for services, want := range map[string]string{
+		"a: {image: x, volumes: ['mem:/m']}":                                     "[/m:exec,mode=1777,size=8m,uid=7,tmpcopyup] []",
+		"a: {image: x, volumes: ['mem:/m:nocopy']}":                              "[/m:exec,mode=1777,size=8m,uid=7] []",
+		"a: {image: x, volumes: ['mem:/m:ro']}":                                  "[/m:exec,mode=1777,size=8m,uid=7,ro] []",
+		"a: {image: x, volumes: ['mem:/m'], scale: 2}":                           "can't share a tmpfs",
+		"a: {image: x, volumes: ['mem:/m']}, b: {image: x, volumes: ['mem:/n']}": "can't share a tmpfs",
+		"a: {image: x, volumes: ['mem:/m']}, b: {image: x, volumes_from: [a]}":   "can't share a tmpfs",
+	} {
+		p, err := load(t, "services: {"+services+"}"+volumes, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		a := p.Specs[0].App
+		if got := fmt.Sprint(a.Tmpfs, a.Volumes, p.Unsupported); !strings.Contains(got, want) || a.Validate() != nil {
+			t.Errorf("%s: got %s and %v, want %s", services, got, a.Validate(), want)
 		}
 	}
 }

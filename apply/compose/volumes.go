@@ -161,8 +161,12 @@ func (c converter) addNamedVolume(a *app.App, v types.ServiceVolumeConfig) {
 	source, nfs := nfsSource(config)
 	hasOptions := cmp.Or(slices.Collect(maps.Values(config.DriverOpts))...) != "" // unset variables leave them empty
 	switch {
+	case config.DriverOpts["type"] == "tmpfs" && c.isOnlyMount(v.Source):
+		addTmpfs(a, v.Target, tmpfsVolumeOptions(v, config.DriverOpts["o"]))
+		return
 	case config.DriverOpts["type"] == "tmpfs":
-		c.addNote("volumes %s: it is on disk", v.Source)
+		c.addUnsupported("volumes %s: containers can't share a tmpfs: remove its driver_opts to share it on disk, "+
+			"or list the path under tmpfs to give each its own", v.Source)
 		source = c.projectVolume(v.Source, config)
 	case !nfs && ((config.Driver != "" && config.Driver != "local") || hasOptions):
 		c.addUnsupported("volumes %s: the only supported driver is local with NFS (driver_opts: type: nfs, o: addr=HOST, device: :/PATH)",
@@ -178,6 +182,32 @@ func (c converter) addNamedVolume(a *app.App, v types.ServiceVolumeConfig) {
 		mount.ComposeName = cmp.Or(config.Name, c.project.Name+"_"+v.Source)
 	}
 	a.Volumes = append(a.Volumes, mount)
+}
+
+// isOnlyMount reports whether a volume of the file is mounted just once, by a service with a single container.
+func (c converter) isOnlyMount(volume string) bool {
+	count := 0
+	for _, s := range c.project.AllServices() {
+		for _, m := range c.mounts(s) {
+			if m.Source == volume {
+				count += max(1, s.GetScale()) + len(s.PreStart)
+			}
+		}
+	}
+	return count == 1
+}
+
+// tmpfsVolumeOptions returns the options with which a tmpfs behaves like Docker's volume of that type: everybody can write to it and run
+// programs from it, and it starts with the image's files. own are the driver's options, which win.
+func tmpfsVolumeOptions(v types.ServiceVolumeConfig, own string) string {
+	options := append([]string{"exec", "mode=1777"}, commaList(own)...)
+	switch {
+	case v.ReadOnly:
+		options = append(options, "ro")
+	case v.Volume == nil || !v.Volume.NoCopy:
+		options = append(options, "tmpcopyup")
+	}
+	return strings.Join(options, ",")
 }
 
 // projectVolume returns the source of a volume that all apps of the project share.
