@@ -8600,6 +8600,10 @@ components:
         fork_cache:
           description: '`fork_cache` names the cache of a build in a fork, which is never its parent''s. Set by the brain.'
           type: string
+        notes:
+          description: '`notes` say which of its parent''s credentials a build in a fork doesn''t get. Set by the brain.'
+          type: array
+          items: {type: string}
         builder:
           description: 'buildpack builder image; empty: build a `dockerfile`.'
           type: string
@@ -8693,6 +8697,10 @@ components:
         fork_cache:
           description: '`fork_cache` names the cache of a build in a fork, which is never its parent''s. Set by the brain.'
           type: string
+        notes:
+          description: '`notes` say which of its parent''s credentials a build in a fork doesn''t get. Set by the brain.'
+          type: array
+          items: {type: string}
         builder:
           description: 'buildpack builder image; empty: build a `dockerfile`.'
           type: string
@@ -10846,7 +10854,7 @@ components:
           type: array
           items: {type: string}
         share:
-          description: '`share` names the variables whose generated values forks keep, because the data needs them. Forks get new ones for all others.'
+          description: '`share` names the variables whose values forks keep although they were generated, and that the builds of forks get unmasked.'
           type: array
           items: {type: string}
         secrets:
@@ -13749,6 +13757,10 @@ components:
         usage:
           description: only in the list of projects; never stored.
           $ref: '#/components/schemas/QuotaUsage'
+        own_urls:
+          description: '`own_urls` has a fork''s SCHEME://HOST[:PORT] for each public host of its parent. It''s only in the list of projects, and never stored.'
+          type: object
+          additionalProperties: {type: string}
     ProjectChange:
       description: A ProjectChange changes settings of a project. The zero value changes nothing.
       type: object

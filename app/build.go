@@ -74,6 +74,8 @@ type Build struct {
 	CommonImages bool `json:"common_images,omitempty"`
 	// ForkCache names the cache of a build in a fork, which is never its parent's. Set by the brain.
 	ForkCache string `json:"fork_cache,omitempty"`
+	// Notes say which of its parent's credentials a build in a fork doesn't get. Set by the brain.
+	Notes []string `json:"notes,omitempty"`
 
 	Builder    string   `json:"builder,omitempty"`    // buildpack builder image; empty: build a Dockerfile
 	Buildpacks []string `json:"buildpacks,omitempty"` // ID[@VERSION] of the builder's buildpacks, in order; detected if empty

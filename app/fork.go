@@ -216,7 +216,7 @@ type ForkSettings struct {
 	// Variables has the sorted names of the variables that differ in forks. The brain keeps their values elsewhere.
 	Variables []string `json:"variables,omitempty"`
 
-	// Share names the variables whose generated values forks keep, because the data needs them. Forks get new ones for all others.
+	// Share names the variables whose values forks keep although they were generated, and that the builds of forks get unmasked.
 	Share []string `json:"share,omitempty"`
 
 	// Secrets maps the name of a secret to another secret of the project, whose content it has in forks.

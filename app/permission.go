@@ -89,6 +89,9 @@ type Project struct {
 	Forks ForkSettings `json:"forks,omitzero"` // for the forks of this project
 
 	Usage QuotaUsage `json:"usage,omitzero"` // only in the list of projects; never stored
+
+	// OwnURLs has a fork's SCHEME://HOST[:PORT] for each public host of its parent. It's only in the list of projects, and never stored.
+	OwnURLs map[string]string `json:"own_urls,omitempty"`
 }
 
 // IsBlank reports whether p has only the default settings, and so needn't be stored.

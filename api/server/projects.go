@@ -39,6 +39,9 @@ func (s *server) listProjects(c *gin.Context) ([]app.Project, error) {
 
 	for i, p := range all {
 		all[i] = p.For(callerOf(c))
+		if p.Fork != nil {
+			all[i].OwnURLs = s.cfg.ForkURLs(p)
+		}
 	}
 	return all, nil
 }

@@ -108,6 +108,9 @@ type Config struct {
 
 	// ProjectSummaries returns the summaries of a project, or with "" of all projects, by name. The caller owns the slice.
 	ProjectSummaries func(project string) []api.ProjectSummary
+
+	// ForkURLs returns app.Project.OwnURLs for a fork.
+	ForkURLs func(app.Project) map[string]string
 }
 
 // New returns the HTTP handler of the API. The http.Server must set ReadHeaderTimeout but neither ReadTimeout nor

@@ -15,6 +15,7 @@ func BuiltImage(project string, a app.App) string {
 // a cache with the parent. The error is an ErrForbidden if the image would be outside the fork.
 func ConfineBuild(p app.Project, b app.Build) (app.Build, error) {
 	b.ForkCache = ""
+	b.Notes = nil
 	if p.Fork == nil {
 		return b, nil
 	}

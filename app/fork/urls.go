@@ -20,11 +20,15 @@ type origins struct {
 	ports  []int             // of the routers
 }
 
-// WithURLs returns r with the URLs of the fork p in place of those of its parent's apps. A host stays if a value for forks names it.
-func (r Replacements) WithURLs(p app.Project, parents []app.Status, routers app.Routers) Replacements {
-	r.urls = origins{byHost: map[string]string{}, ports: []int{80, 443, routers.HTTPPort, routers.HTTPSPort}}
+// OwnURLs returns app.Project.OwnURLs for the fork p.
+func OwnURLs(p app.Project, parents []app.Status, routers app.Routers) map[string]string {
+	byHost := map[string]string{}
 	for _, s := range parents {
-		own, _ := Adapt(p, s.App)
+		copied := s.App
+		if p.Fork.Source.Empty { // it only has what the files say
+			copied = s.App.AsDeclared()
+		}
+		own, _ := Adapt(p, copied)
 		own.HostLabel = ""
 		routes := s.App.Routes
 		if s.App.HasDefaultRoutes() {
@@ -33,19 +37,49 @@ func (r Replacements) WithURLs(p app.Project, parents []app.Status, routers app.
 
 		for _, route := range routes {
 			host := Host(p, route.Host)
-			if route.Host == s.App.DefaultHost(route.Port) && len(own.Routes) == 0 {
+			isCopied := slices.ContainsFunc(own.Routes, func(r app.Route) bool { return r.Host == host })
+			switch {
+			case route.Host == s.App.DefaultHost(route.Port) && len(own.Routes) == 0:
 				host = own.DefaultHost(route.Port)
+			case !isCopied && p.Fork.Source.Empty:
+				host = own.PrimaryRoute(routers.Domain).Host
 			}
-			r.urls.byHost[routers.Host(route.Host)] = routers.URL(&own, app.Route{Host: host, Options: route.Options})
+			byHost[routers.Host(route.Host)] = routers.URL(&own, app.Route{Host: host, Options: route.Options})
 		}
 	}
+	return byHost
+}
 
-	for value := range maps.Values(r.values) {
+// newOrigins leaves out the hosts that one of the user's chosen values names.
+func newOrigins(own map[string]string, routers app.Routers, chosen map[string]string) origins {
+	o := origins{byHost: maps.Clone(own), ports: []int{80, 443, routers.HTTPPort, routers.HTTPSPort}}
+	for _, value := range chosen {
 		for _, match := range urlOrigin.FindAllStringSubmatch(value, -1) {
-			delete(r.urls.byHost, strings.ToLower(match[2]))
+			delete(o.byHost, strings.ToLower(match[2]))
 		}
 	}
+	return o
+}
+
+// WithURLs returns r with the URLs of the fork p in place of those of its parent's apps. A host stays if a value for forks names it.
+func (r Replacements) WithURLs(p app.Project, parents []app.Status, routers app.Routers) Replacements {
+	r.urls = newOrigins(OwnURLs(p, parents, routers), routers, r.values)
 	return r
+}
+
+// URLsInDeploys returns the replacements that keep the files of a deploy from bringing the parent's URLs back to the fork p, which has
+// these variables. p must have its OwnURLs. A host stays if a variable that was set for the fork names it.
+func URLsInDeploys(p app.Project, vars app.ProjectVariables, routers app.Routers) Replacements {
+	return Replacements{urls: newOrigins(p.OwnURLs, routers, chosenValues(p, vars))}
+}
+
+// chosenValues returns the variables of the fork p that aren't mere copies of its parent's.
+func chosenValues(p app.Project, vars app.ProjectVariables) map[string]string {
+	env := vars.Env()
+	maps.DeleteFunc(env, func(name, _ string) bool {
+		return !vars.Values[name].OfFork && !vars.Values[name].UpdatedAt.After(p.Fork.CreatedAt)
+	})
+	return env
 }
 
 func (o origins) replace(text string) string {

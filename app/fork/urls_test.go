@@ -2,6 +2,7 @@ package fork
 
 import (
 	"testing"
+	"time"
 
 	"lattice/app"
 )
@@ -29,6 +30,36 @@ func TestParentsURLsBecomeTheForks(t *testing.T) {
 		}
 		if got := r.InText(r.InText(text)); got != want || r.HasSecret(text) {
 			t.Errorf("%s: got %s, want %s", text, got, want)
+		}
+	}
+}
+
+func TestDeploysKeepTheForksURLs(t *testing.T) {
+	api := app.App{Name: "api.shop", Routing: app.Routing{Routes: []app.Route{{Host: "example.com"}}}}
+	api.Declared = app.Declare(api)
+	api.Routes = []app.Route{{Host: "example.com"}, {Host: "by-hand.com"}}
+	routers := app.Routers{Domain: "apps.test"}
+	created := time.Unix(1000, 0)
+
+	const url = "https://by-hand.com/v1"
+	for name, tt := range map[string]struct {
+		isEmpty  bool
+		variable app.Variable
+		want     string
+	}{
+		"a fork":                    {want: "http://by-hand-com-staging.apps.test/v1"},
+		"a preview lacks the route": {isEmpty: true, want: "http://example-com-staging.apps.test/v1"},
+		"a copied variable":         {variable: app.Variable{Value: url}, want: "http://by-hand-com-staging.apps.test/v1"},
+		"a value for forks":         {variable: app.Variable{Value: url, OfFork: true}, want: url},
+		"a value set in the fork":   {variable: app.Variable{Value: url, UpdatedAt: created.Add(time.Second)}, want: url},
+	} {
+		p := stagingOfShop()
+		p.Fork.CreatedAt = created
+		p.Fork.Source.Empty = tt.isEmpty
+		p.OwnURLs = OwnURLs(p, []app.Status{{App: api}}, routers)
+		vars := app.ProjectVariables{Values: map[string]app.Variable{"API": tt.variable}}
+		if got := URLsInDeploys(p, vars, routers).InText(url); got != tt.want {
+			t.Errorf("%s: got %s, want %s", name, got, tt.want)
 		}
 	}
 }

@@ -22,6 +22,10 @@ func buildOne(ctx context.Context, e *apply.Env, r app.BuildRequest, src *source
 		return made, fmt.Errorf("build %s: %w", r.Image, err)
 	}
 
+	for _, note := range t.Build.Notes {
+		e.Progress.Info("note: %s", note)
+	}
+
 	building, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 

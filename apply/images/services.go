@@ -13,6 +13,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/app/fork"
 	"lattice/apply"
 	"lattice/apply/compose"
 	"lattice/apply/manifest"
@@ -202,10 +203,20 @@ func (b *serviceBuilder) buildFromSource(
 
 // setSecrets sets the secrets of the files that a build needs.
 func (b *serviceBuilder) setSecrets(ctx context.Context, r app.BuildRequest) error {
+	if len(r.Secrets) == 0 {
+		return nil
+	}
+	projects, err := b.e.Brain.Projects(ctx)
+	if err != nil {
+		return fmt.Errorf("list the projects: %w", err)
+	}
+
+	p := apply.State{Projects: projects}.Project(r.Project)
 	for _, name := range slices.Sorted(maps.Values(r.Secrets)) {
 		i := slices.IndexFunc(b.secrets, func(s compose.Secret) bool { return s.Name == app.JoinName(name, r.Project) })
-		if i < 0 {
-			continue // it's external
+		isExternal := i < 0
+		if isExternal || fork.HasReplaced(p, name) {
+			continue
 		}
 
 		if err := b.setSecret(ctx, name, b.secrets[i]); err != nil {

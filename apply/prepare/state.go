@@ -88,7 +88,7 @@ func compareSecrets(
 			return nil, err
 		}
 		if p.Fork != nil {
-			content = []byte(fork.OwnHosts(p, string(content)))
+			content = f.SecretInFork(p, content)
 		}
 
 		change, err := e.Brain.SetSecret(ctx, s.Name, content, true)

@@ -69,10 +69,16 @@ func (f *Files) EnterForks(ctx context.Context, state apply.State) error {
 		return isLeftOut
 	})
 
+	f.forkURLs = map[string]fork.Replacements{}
 	for _, p := range f.Forks(state) {
 		vars, err := f.Source.variablesOf(ctx, p.Name)
 		if err != nil {
 			return err
+		}
+
+		// Without a domain there are no files, but only the project's variables, which are the fork's own already.
+		if routers := provided.AddressesIn(vars).Routers; routers.Domain != "" {
+			f.forkURLs[p.Name] = fork.URLsInDeploys(p, vars, routers)
 		}
 
 		f.Set = fork.SetName(p, f.Set)
@@ -80,11 +86,16 @@ func (f *Files) EnterForks(ctx context.Context, state apply.State) error {
 		f.Source.KeepMounted = nil
 		for i := range f.Specs {
 			if a := &f.Specs[i].App; app.ProjectOf(a.Name) == p.Name {
-				*a = fork.WithVariables(fork.OnOneCell(*a), vars.ForkEnv())
+				*a = fork.WithVariables(fork.OnOneCell(f.forkURLs[p.Name].InApp(*a)), vars.ForkEnv())
 			}
 		}
 	}
 	return nil
+}
+
+// SecretInFork returns the content of one of the files' secrets with the hosts and URLs of the fork p.
+func (f *Files) SecretInFork(p app.Project, content []byte) []byte {
+	return []byte(fork.OwnHosts(p, f.forkURLs[p.Name].InText(string(content))))
 }
 
 // checkTarget returns a Failure if the user works in a fork, and the project that the files name is its parent.

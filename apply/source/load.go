@@ -15,6 +15,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/app/fork"
 	"lattice/apply"
 	"lattice/apply/compose"
 	"lattice/apply/localpath"
@@ -117,6 +118,8 @@ type Files struct {
 	variables    []loadedVariables  // one for each Compose project
 	variablesErr error              // of Source.Variables
 	Reservation  *apply.Reservation // from prepare.Reserve; may be nil
+
+	forkURLs map[string]fork.Replacements // by project; set by EnterForks
 }
 
 // Reader returns the reader that has opened the files, and must open all others; see Confine.

@@ -45,7 +45,7 @@ empties one.`,
 	fl.Func("scrub", "scrub the data with `APP=COMMAND`", optionalList(&change.Scrub, cmdutil.ParseAppCommand))
 	asText := func(text string) (string, error) { return text, nil }
 	fl.Func("skip", "leave `DATA` empty, which is a volume's name or a mounted path", optionalList(&change.Skip, asText))
-	fl.Func("share", "let forks keep the generated value of `VARIABLE`, because the data needs it", optionalList(&change.Share, asText))
+	fl.Func("share", "give forks and their builds the parent's key in `VARIABLE`", optionalList(&change.Share, asText))
 	fl.Func("allow", "allow outgoing connections by a `RULE` as in 'project egress'", optionalList(&change.Allow, app.ParseEgressRule))
 	fl.BoolFunc("rehearse", "try each deploy and automatic update on a fork first; --rehearse=false ends that", optionalBool(&change.Rehearse))
 	out := cmdutil.FormatFlag(cmd)

@@ -37,11 +37,52 @@ func (s buildsAPI) CreateBuild(ctx context.Context, r app.BuildRequest) (app.Tas
 		return app.Task{}, err
 	}
 
+	if r.Build, err = s.withoutParent(s.l.sched.Project(r.Project), r.Build); err != nil {
+		return app.Task{}, err
+	}
+
 	t := r.Task().WithDefaults()
 	if err := t.Validate(); err != nil {
 		return t, err
 	}
 	return tasksAPI{s.l.sched, s.l}.CreateTask(ctx, t)
+}
+
+// withoutParent returns b without the credentials and URLs of the parent, if the project p is a fork.
+func (s buildsAPI) withoutParent(p app.Project, b app.Build) (app.Build, error) {
+	if p.Fork == nil {
+		return b, nil
+	}
+
+	parent := s.l.sched.Project(p.Fork.Parent)
+	own, err := s.l.deploys.Variables(p.Name)
+	if err != nil {
+		return b, err
+	}
+	parents, err := s.l.deploys.Variables(parent.Name)
+	if err != nil {
+		return b, err
+	}
+
+	in := fork.BuildInputs{
+		Fork:     p,
+		Own:      fork.Setup{Apps: s.l.sched.ProjectStatuses(p.Name), Variables: own},
+		Parent:   fork.Setup{Apps: s.l.sched.ProjectStatuses(parent.Name), Variables: parents},
+		Settings: parent.Forks,
+		Routers:  s.l.publicRouters(),
+		Secret:   s.readSecret,
+	}
+	return in.Apply(b), nil
+}
+
+// readSecret returns "" for a secret that is missing or damaged. A build that needs it then fails, and says why.
+func (s buildsAPI) readSecret(name string) string {
+	stored, err := s.l.sched.NewestSecret(name)
+	if err != nil {
+		return ""
+	}
+	content, _ := s.l.store.SecretsKey().Decrypt(stored.Encrypted, name)
+	return string(content)
 }
 
 // UploadSource sends the build context to the builder in the container of a

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"lattice/app"
+	"lattice/app/fork"
 	"lattice/leader/forks"
 )
 
@@ -68,4 +69,9 @@ func (l *leader) purgeFork(name string) error {
 		}
 	}
 	return errors.Join(slices.DeleteFunc(errs, func(err error) bool { return errors.Is(err, app.ErrNotFound) })...)
+}
+
+// forkURLs implements server.Config.ForkURLs.
+func (l *leader) forkURLs(p app.Project) map[string]string {
+	return fork.OwnURLs(p, l.sched.ProjectStatuses(p.Fork.Parent), l.publicRouters())
 }

@@ -39,6 +39,7 @@ func (l *leader) serveAPI(ctx context.Context) error {
 		VolumeTransfers:  l.volumes,
 		Projects:         projectsAPI{l.sched, l.images.Registry},
 		ProjectSummaries: l.projectSummaries,
+		ForkURLs:         l.forkURLs,
 		Secrets:          secretsAPI{l.sched, l.store.SecretsKey(), l},
 		Images:           l.images,
 		Tags:             l.images,

@@ -113,6 +113,37 @@ func (w *workbench) watchShop() (expectUntouched func()) {
 	}
 }
 
+func TestDeploysAndBuildsInAForkStayAwayFromProduction(t *testing.T) {
+	clustertest.Virtual(t, testDeploysAndBuildsInAForkStayAwayFromProduction)
+}
+
+func testDeploysAndBuildsInAForkStayAwayFromProduction(t *testing.T) {
+	const database = "postgres://shop:secret@db.example.net/shop"
+	c := clustertest.NewWithCell(t)
+	w := newWorkbench(t, c, c.Client)
+	w.write("settings", "https://api.example.com")
+	w.write("compose.yaml", `name: shop
+secrets: {settings: {file: settings}}
+services:
+  api: {image: IMAGE, expose: [8080], x-lattice: {routes: [api.example.com]}}
+  web: {image: IMAGE, secrets: [settings], environment: {API: "https://api.example.com/v1", DB: "`+database+`"}}`)
+	must(w.deploy("shop"))(t)
+	w.forkStaging()
+
+	w.expectNoChange("staging")
+	api := c.Status("web.staging").App.Env["API"]
+	if !strings.Contains(api, "//api-example-com-staging.") {
+		t.Errorf("after a deploy, the fork has API=%s", api)
+	}
+
+	b := app.Build{Image: "cluster/staging/web", Builder: pushImageOf(t, c, caller{Client: c.Client, token: c.Ready.Token}, "builder.staging")}
+	b.Args = map[string]string{"DB": database}
+	task := must(c.CreateBuild(t.Context(), app.BuildRequest{Build: b, Project: "staging"}))(t)
+	if notes := task.Build.Notes; len(notes) != 1 || !strings.Contains(notes[0], "credentials in DB:") {
+		t.Errorf("the fork's build has the notes %q", notes)
+	}
+}
+
 func TestParentsComposeFilesInAFork(t *testing.T) {
 	clustertest.Virtual(t, testParentsComposeFilesInAFork)
 }
