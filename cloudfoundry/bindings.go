@@ -203,7 +203,7 @@ func (c *call) createKey(s cfService, name string, m metadata) (any, error) {
 			"The binding name is invalid. Key binding names must be unique. The service instance already has a key binding with name '%s'.", name)
 	}
 
-	k := serviceKey{app.NewGUID(), name, time.Now(), m}
+	k := serviceKey{GUID: app.NewGUID(), Name: name, CreatedAt: time.Now(), Metadata: m}
 	s.Keys = append(slices.Clone(s.Keys), k)
 	return c.bindingResource(binding{guid: k.GUID, name: name, service: s, createdAt: k.CreatedAt, metadata: m}), c.putService(s)
 }
@@ -240,8 +240,5 @@ func (c *call) deleteBinding() (any, error) {
 	if !b.isKey() {
 		return nil, c.setBinding(&b.app, b.service, nil)
 	}
-
-	s := b.service
-	s.Keys = slices.DeleteFunc(slices.Clone(s.Keys), func(k serviceKey) bool { return k.GUID == b.guid })
-	return nil, c.putService(s)
+	return nil, c.deleteKey(b.service, b.guid)
 }

@@ -3,7 +3,6 @@ package cloudfoundry
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -76,25 +75,17 @@ func (c *call) createManaged(in serviceRequest, project string, services []cfSer
 		taken[s.Name] = true
 	}
 
-	c.release()
-	var created app.Service
-	r := api.DatabaseRequest{Template: t.Name, Image: parameters.Image, MemoryMB: parameters.MemoryMB, DisplayName: in.Name, Tags: in.Tags}
-	for range len(volumes) + 1 { // a name may still have the data of a service that was renamed before its deletion
-		name := app.JoinName(freeName(in.Name, func(name string) bool { return taken[app.JoinName(name, project)] }), project)
-		taken[name] = true
-		created, err = c.lattice.CreateDatabase(c.r.Context(), name, r)
-		hasData := slices.ContainsFunc(volumes, func(v app.VolumeStatus) bool { return v.App == name })
-		if !errors.Is(err, app.ErrExists) || !hasData {
-			break
-		}
-	}
-	if err != nil {
-		return nil, err
+	// A database that was removed without its data would get that back, but a new service has to start empty.
+	for _, v := range volumes {
+		taken[v.App] = taken[v.App] || !v.Removing
 	}
 
-	isItsVolume := func(v app.VolumeStatus) bool { return v.VolumeKey == created.Server.Key(created.Name) && !v.Removing }
-	if created.Server != nil && slices.ContainsFunc(volumes, isItsVolume) {
-		c.warn("%s has the data of the deleted service with that name.", in.Name)
+	c.release()
+	name := app.JoinName(freeName(in.Name, func(name string) bool { return taken[app.JoinName(name, project)] }), project)
+	r := api.DatabaseRequest{Template: t.Name, Image: parameters.Image, MemoryMB: parameters.MemoryMB, DisplayName: in.Name, Tags: in.Tags}
+	created, err := c.lattice.CreateDatabase(c.r.Context(), name, r)
+	if err != nil {
+		return nil, err
 	}
 
 	record := serviceRecord{CreatedAt: time.Now(), Metadata: metadata{}.merge(in.Metadata)}

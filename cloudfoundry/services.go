@@ -30,6 +30,8 @@ type serviceKey struct {
 	GUID, Name string
 	CreatedAt  time.Time
 	Metadata   metadata
+
+	Revoking string `json:",omitempty"` // a digest of the password that the key had when its deletion was refused
 }
 
 type cfService struct {
@@ -419,9 +421,9 @@ func (c *call) removeService(s cfService) error {
 		}
 	}
 
-	err = c.lattice.RemoveService(c.r.Context(), s.Name) // with its drain; the brain calls ForgetService
+	err = c.lattice.RemoveServiceAndData(c.r.Context(), s.Name) // with its drain; the brain calls ForgetService
 	if err == nil && s.isManaged() {
-		c.warn("The data of %s is kept. To delete it, run `ltc database remove %s --delete-data`.", s.InstanceName(), s.Name)
+		c.warn("The data of %s can be brought back for seven days: see `ltc volume kept --project %s`.", s.InstanceName(), s.project())
 	}
 	return err
 }

@@ -16,7 +16,6 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 
 	"lattice/api"
@@ -145,7 +144,7 @@ func (m *Manager) create(ctx context.Context, name string, r request, check serv
 		return fmt.Errorf("an app called %s %w: choose another name for the database", name, app.ErrExists)
 	}
 
-	rec, err := m.recordFor(name, r.DisplayName, t)
+	rec, err := m.recordFor(name, t)
 	if err != nil {
 		return err
 	}
@@ -175,13 +174,11 @@ func (m *Manager) create(ctx context.Context, name string, r request, check serv
 }
 
 // recordFor returns the record for a new service. A service that was removed gets its data and its password back.
-func (m *Manager) recordFor(name, displayName string, t *database.Template) (rec record, err error) {
+func (m *Manager) recordFor(name string, t *database.Template) (rec record, err error) {
 	rec, _ = m.records.Get(name)
 	volumes := m.volumesOf(name)
 	hasData := slices.ContainsFunc(rec.Versions, func(v version) bool { return volumes[v.Volume].ID != "" })
 	switch {
-	case hasData && displayName != "" && !strings.EqualFold(displayName, cmp.Or(rec.LastName, displayName)):
-		return rec, fmt.Errorf("the data of %s %w under the name %s: choose another name", rec.LastName, app.ErrExists, name)
 	case hasData && rec.Template != t.Name:
 		return rec, app.Conflict("%s still has the data of a %s database: choose another name, or delete the data with "+
 			"'ltc database remove %[1]s --delete-data'", name, rec.Template)
@@ -303,10 +300,6 @@ func (m *Manager) remove(ctx context.Context, name string, deleteData bool) erro
 	rec, hasRecord := m.records.Get(name)
 	now, _ := m.cfg.Scheduler.Status(name) // there may be none
 	isLeftOver := hasRecord && deleteData && now.App.Image == ""
-	service := app.Service{Name: name}
-	if content, err := m.cfg.Secrets.ServiceContent(name); err == nil && json.Unmarshal(content, &service.ServiceSpec) == nil {
-		rec.LastName = service.InstanceName()
-	}
 	if len(rec.Versions) > 0 {
 		rec.LastRun = cmp.Or(m.Describe(rec.Versions[0].Key(name)), rec.LastRun)
 	}

@@ -18,8 +18,6 @@ type record struct {
 	// Bindings is keyed by the unique names of apps, which get the binding whenever they are created.
 	Bindings map[string]binding `json:"bindings,omitempty"`
 
-	LastName string `json:"last_name,omitempty"` // the app.Service.InstanceName at the removal, since cf can rename services
-
 	LastRun app.DatabaseBackup `json:"last_run,omitzero"` // how its app ran before the last removal
 
 	IsCopy bool `json:"is_copy,omitempty"` // its data was restored from another database

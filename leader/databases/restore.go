@@ -127,7 +127,7 @@ func (m *Manager) prepareRestore(ctx context.Context, b app.VolumeBackup, check 
 	s, missing := m.load(name)
 	switch {
 	case missing != nil:
-		if s.record, err = m.recordFor(name, "", t); err != nil {
+		if s.record, err = m.recordFor(name, t); err != nil {
 			return to, false, err
 		}
 	case s.Change != nil:

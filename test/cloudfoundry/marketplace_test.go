@@ -74,7 +74,7 @@ func TestManagedService(t *testing.T) {
 	guid := app.Service{Name: "cache.shop"}.GUID()
 	path := " /v3/service_instances/" + guid
 	developer.gets(403, create, "can't use the image")
-	admin.gets(202, create, "!has the data")
+	admin.gets(202, create)
 	developer.gets(200, "GET /v3/jobs/"+guid, "POLLING")
 	developer.gets(200, "GET"+path+"?fields[service_plan.service_offering]=name", `"managed"`, "in progress", `"name":"redis"`, `"mine"`)
 	isLoaded.Store(true)
@@ -89,27 +89,52 @@ func TestManagedService(t *testing.T) {
 	developer.gets(422, "PATCH"+path+` {"parameters":{"image":"9"}}`, "ltc database upgrade cache.shop 9")
 	developer.gets(422, "PATCH"+path+` {"credentials":{}}`, "can't be set")
 	developer.gets(200, "GET"+path+"/parameters", clustertest.Image)
-	key := developer.gets(201, `POST /v3/service_credential_bindings {"type":"key","name":"k",`+
-		`"relationships":{"service_instance":{"data":{"guid":"`+guid+`"}}}}`)
+	createKey := `POST /v3/service_credential_bindings {"type":"key","name":"k",` +
+		`"relationships":{"service_instance":{"data":{"guid":"` + guid + `"}}}}`
+	key := developer.gets(201, createKey)
 	developer.gets(200, "GET /v3/service_credential_bindings/"+key+"/details", "redis://")
 
 	web := p.push(space, "cache", "services: [sessions]") // the name of the database's own app
 	developer.gets(200, "GET /v3/apps/"+web.GUID+"/env", `"label":"redis"`)
 	developer.gets(422, "DELETE"+path, `cf unbind-service \"cache\" \"sessions\"`)
-	developer.gets(202, "DELETE /v3/apps/"+web.GUID)
-	const advice = "ltc database remove cache.shop --delete-data"
-	developer.gets(204, "DELETE"+path, advice)
 
-	// That data belongs to sessions, so a new Cache gets its own.
-	admin.gets(202, create, "!has the data")
-	second := app.Service{Name: "cache-2.shop"}
-	p.Wait("it is ready", func() bool { return p.Status(second.Name).ServerState() == "ready" })
-	developer.gets(204, "DELETE /v3/service_instances/"+second.GUID())
-	admin.gets(202, create, "has the data of the deleted service")
-	admin.gets(202, "DELETE /v3/spaces/"+space, "ltc database remove cache-2.shop --delete-data")
-	isKept := slices.ContainsFunc(try(p.Volumes(ctx)).or(t), func(v app.VolumeStatus) bool { return !v.Removing })
-	if services := try(p.Services(ctx)).or(t); len(services) > 0 || !isKept {
-		t.Errorf("after deleting the space: got the services %v; the data is kept: %v", services, isKept)
+	// A key is only deleted once its password has stopped working.
+	deleteKey := "DELETE /v3/service_credential_bindings/" + key
+	for range 2 {
+		developer.gets(422, deleteKey, "ltc database password cache.shop")
 	}
-	check(t, p.RemoveServiceAndData(ctx, "cache.shop"))
+	try(p.ChangeDatabasePassword(ctx, "cache.shop", func(string) {})).or(t)
+	developer.gets(204, deleteKey)
+
+	developer.gets(202, "DELETE /v3/apps/"+web.GUID)
+	key = developer.gets(201, createKey)
+	password := try(p.Service(ctx, "cache.shop")).or(t).Credentials["password"]
+	developer.gets(204, "DELETE /v3/service_credential_bindings/"+key)
+	if now := try(p.Service(ctx, "cache.shop")).or(t).Credentials["password"]; slices.Equal(now, password) {
+		t.Error("the password of a deleted key still works")
+	}
+
+	developer.gets(204, "DELETE"+path, "ltc volume kept --project shop")
+
+	// A new service starts empty, also if the former one was removed without its data.
+	for _, name := range []string{"cache.shop", "cache-2.shop"} {
+		admin.gets(202, create)
+		p.Wait(name+" is ready", func() bool { return p.Status(name).ServerState() == "ready" })
+		if name == "cache.shop" {
+			check(t, p.RemoveService(ctx, name))
+		}
+	}
+	admin.gets(202, "DELETE /v3/spaces/"+space, "seven days")
+
+	var deleted, left int
+	for _, v := range try(p.VolumesWithDeleted(ctx)).or(t) {
+		if v.Deleted != nil {
+			deleted++
+		} else {
+			left++
+		}
+	}
+	if services := try(p.Services(ctx)).or(t); len(services) > 0 || deleted != 2 || left != 1 {
+		t.Errorf("got the services %v, %d deleted volumes and %d others; want none, 2 and 1", services, deleted, left)
+	}
 }
