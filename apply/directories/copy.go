@@ -127,14 +127,14 @@ func (b *binder) copyAsDescribed(d *directory, u bindUse) error {
 	}
 
 	f := described.ConfigFiles[apply.ConfigFileAt(described, u.Path)]
+	if f.Writable && !b.staysInContainer(d, u) {
+		return b.copyToOwnVolumes(d, u)
+	}
+
 	u.app.ConfigFiles[apply.ConfigFileAt(*u.app, u.Path)] = f
-	switch {
-	case f.Writable && u.app.Global:
-		b.note("%s is copied: if %s changes it, the change is deleted with its container; mount its directory to keep it, or append :ro",
-			d.name, u.app.Name)
-	case f.Writable:
-		b.remind("what %s writes to %s is deleted with its container: save it with 'ltc compose cp %s:%s %[2]s'; "+
-			"after 'ltc compose down', it gets a volume", u.app.Name, d.name, u.app.ServiceName(), u.Path)
+	if f.Writable {
+		b.remind("what %s writes to %s is only in its container: save it with 'ltc compose cp %s %[2]s', "+
+			"and then 'ltc compose up -d --leave-data %[3]s' gives it a volume", u.app.Name, d.name, NameInContainer(*u.app, u.Path))
 	}
 	return b.Uploads.Pack(u.app, u.Dir)
 }

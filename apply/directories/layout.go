@@ -151,8 +151,13 @@ func (b *binder) namesFor(d *directory) (sources []string) {
 	if plain != "" {
 		sources = append(sources, plain+suffix)
 	}
-	sum := sha256.Sum256([]byte(d.name))
-	return append(sources, fmt.Sprintf("%.46s-%x%s", cmp.Or(plain, "folder"), sum[:6], suffix))
+	return append(sources, withDigest(plain, d.name)+suffix)
+}
+
+// withDigest returns a name for a volume that begins like plain, and is different for each unique text.
+func withDigest(plain, unique string) string {
+	sum := sha256.Sum256([]byte(unique))
+	return fmt.Sprintf("%.46s-%x", cmp.Or(plain, "folder"), sum[:6])
 }
 
 // isDeclared reports whether a service of the files mounts a volume as a named or anonymous one.
@@ -184,10 +189,9 @@ func (b *binder) nameVolume(d *directory) error {
 	return apply.Fail(apply.BadInput, fmt.Errorf("other volumes have all the names that the copy of %s could get: rename it", d.name))
 }
 
-// needsVolume reports whether the copy for a use is in a volume. Otherwise each container gets its own, as a config file.
+// needsVolume reports whether the copy for a use is in a shared volume. Otherwise each instance gets its own.
 func (b *binder) needsVolume(d *directory, u bindUse) bool {
 	live := b.live[u.app.Name]
-	i := apply.ConfigFileAt(live, u.Path)
 	switch {
 	case b.isWithheld(d) && !(d.file && u.ReadOnly && apply.VolumeAt(live, u.Path) < 0): // a new config file isn't in the fork's copy
 		return true
@@ -195,9 +199,7 @@ func (b *binder) needsVolume(d *directory, u bindUse) bool {
 		return false
 	case apply.VolumeAt(*u.app, u.Path) >= 0:
 		return true
-	case u.Config:
-		return false
-	case d.file && !u.ReadOnly && i >= 0 && live.ConfigFiles[i].Writable: // a new container would lose the writes
+	case u.Config, b.staysInContainer(d, u):
 		return false
 	}
 

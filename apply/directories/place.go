@@ -266,7 +266,7 @@ func (b *binder) staysCopy(d *directory) bool {
 	case inVolume:
 		b.remind("%s stays a copy, with its data: %s says how to export that and mount it", d.Name(), mount)
 	case d.isWritten():
-		b.remind("%s stays a copy: save a service's changes with 'ltc compose cp SERVICE:PATH FILE', and then %s mounts it", d.Name(), mount)
+		b.remind("%s stays a copy: %s says how to save a service's changes and mount it", d.Name(), mount)
 	case slices.ContainsFunc(d.uses, b.mayFailOver):
 		b.remindOfFollowing(d)
 	default:

@@ -30,6 +30,9 @@ func (d *Deployment) checkData(state apply.State) error {
 	if err := d.refuseUnlessLeft(losses); err != nil {
 		return err
 	}
+	if err := d.checkContainerFiles(state); err != nil {
+		return err
+	}
 	d.Unused = d.unusedData(state)
 	return nil
 }
@@ -79,15 +82,34 @@ func (d *Deployment) refuseUnlessLeft(losses []directories.DataLoss) error {
 
 // ReplacesContainers reports whether the containers of a step's app will have the mounts of s.Want, and may not have had them.
 func (d *Deployment) ReplacesContainers(s Step) bool {
-	leftAlone := (d.Options.DepsOnly && s.Named) || (d.Options.NoRecreate && s.Action == Update)
-	return (s.Action == Create || s.Action == Update) && !leftAlone
+	return (s.Action == Create || s.Action == Update) && !d.leavesAlone(s)
+}
+
+// leavesAlone reports whether the options keep a step from touching the containers of its app.
+func (d *Deployment) leavesAlone(s Step) bool {
+	return (d.Options.DepsOnly && s.Named) || (d.Options.NoRecreate && s.Action == Update)
 }
 
 func (d *Deployment) refusal(losses []directories.DataLoss) error {
-	var lines, flags []string
+	var lines, names []string
 	for _, l := range losses {
 		lines = append(lines, l.Problem, "to keep the data, "+l.Remedy)
-		flags = append(flags, "--leave-data "+apply.ShellWord(l.Name))
+		names = append(names, l.Name)
+	}
+
+	return &apply.Failure{
+		Kind:    apply.BadInput,
+		Err:     fmt.Errorf("nothing was changed, because %s", lines[0]),
+		Details: lines[1:],
+		Hint:    "if that data isn't needed, as with source code or a cache, " + d.howToLeave(names) + "; nothing is deleted",
+	}
+}
+
+// howToLeave says, as a clause, how to pass these names for source.Source.LeaveData.
+func (d *Deployment) howToLeave(names []string) string {
+	var flags []string
+	for _, name := range names {
+		flags = append(flags, "--leave-data "+apply.ShellWord(name))
 	}
 
 	how := "add " + strings.Join(flags, " ")
@@ -101,12 +123,7 @@ func (d *Deployment) refusal(losses []directories.DataLoss) error {
 		how = fmt.Sprintf("run '%s up -d --directories copy %s' in a checkout", apply.ComposeCommand(d.Files.Compose.Name),
 			strings.Join(flags, " "))
 	}
-	return &apply.Failure{
-		Kind:    apply.BadInput,
-		Err:     fmt.Errorf("nothing was changed, because %s", lines[0]),
-		Details: lines[1:],
-		Hint:    "if that data isn't needed, as with source code or a cache, " + how + "; nothing is deleted",
-	}
+	return how
 }
 
 // formerData is the data that a service previously mounted at a path.

@@ -183,8 +183,14 @@ func (d *Deployment) ApplyUpOptions(attached bool) {
 		if endsForGood {
 			ChangeAsSource(&s.Want, func(scale *app.Scale, _ *app.Routing) { scale.Restart = app.RestartNever })
 		}
-		s.Forced = (s.Action != Create && ((s.Named && (o.ForceRecreate || o.RenewVolumes)) || (!s.Named && o.RecreateDeps))) || s.isRedefined()
+		s.Forced = s.isForcedBy(o.UpOptions)
 	}
+}
+
+// isForcedBy reports whether 'compose up' gives the service new containers, even if no change needs them.
+func (s *Step) isForcedBy(o UpOptions) bool {
+	isAskedFor := (s.Named && (o.ForceRecreate || o.RenewVolumes)) || (!s.Named && o.RecreateDeps)
+	return (s.Action != Create && isAskedFor) || s.isRedefined()
 }
 
 // isRedefined reports whether the file changes a setting that needs new containers in Docker, but not in Lattice.
