@@ -113,7 +113,7 @@ type VariablesChange struct {
 
 	Force bool `json:"force,omitempty"` // also add a variable that replaces the URL of a bound database
 
-	UnsetUsed bool `json:"unset_used,omitempty"` // also remove a variable that the project's files use without a default
+	UnsetUsed bool `json:"unset_used,omitempty"` // also remove a variable that is in use, such as a key or a database's URL
 }
 
 // An EnvFile is the text of a file such as .env, which a user has pasted.

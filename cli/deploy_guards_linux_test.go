@@ -17,7 +17,7 @@ func TestDeploysStopRatherThanGuess(t *testing.T) {
 	t.Parallel()
 	needs.Programs(t, "git", "curl")
 	c := clustertest.NewWithCell(t)
-	if err := c.PushImage("cluster/shop/web", c.Ready.Token); err != nil {
+	if err := errors.Join(c.PushImage("cluster/shop/web", c.Ready.Token), c.PushImage("cluster/wiki/web", c.Ready.Token)); err != nil {
 		t.Fatal(err)
 	}
 
@@ -38,8 +38,16 @@ func TestDeploysStopRatherThanGuess(t *testing.T) {
 	t.Log("a variable that is in use")
 	u.says("ltc env unset --project shop --no-deploy PASSWORD", "'ltc env unset --project shop --force PASSWORD'")
 	u.says("ltc status web.shop --show-env; ltc env list -q", "PASSWORD")
-	u.says("ltc env unset --project shop KEY", "Changed KEY", "exit 0")
-	u.says("ltc env unset --project shop --force PASSWORD", "Changed PASSWORD", "exit 0")
+	u.says("ltc env unset --project shop KEY", "'ltc env unset --project shop --force KEY'")
+	u.says("ltc env unset --project shop --force KEY PASSWORD", "Changed KEY, PASSWORD", "exit 0")
+
+	t.Log("an ignored env_file that is optional")
+	u.run(in(".") + `mkdir wiki; cd wiki; echo live.env >.gitignore; echo TOKEN=real >live.env
+		echo 'services: {web: {image: cluster/wiki/web, env_file: [{path: live.env, required: false}]}}' >compose.yaml`)
+	u.says(in("wiki")+"ltc deploy", "web would lack its values for TOKEN", "ltc env import --project wiki --no-deploy live.env")
+	u.run(in("wiki") + "ltc env import --project wiki --no-deploy live.env; sed -i 's/}]/}, {path: .env, required: false}]/' compose.yaml")
+	u.says(in("wiki")+"ltc deploy; ltc env web.wiki", "wiki is deployed", "real")
+	u.says("ltc env unset --project wiki TOKEN", "'ltc env unset --project wiki --force TOKEN'")
 
 	t.Log("a shallow clone under another name")
 	u.run(in("shop") + "sed -i s/one/two/ compose.yaml; commit 2; git clone -q --depth 1 file://$PWD ../workspace")

@@ -372,14 +372,6 @@ var variableName = lazy.Regexp(`[A-Za-z_][A-Za-z0-9_]*`)
 
 // substitute expands variables and records unset ones.
 func (l *projectLoader) substitute(text string, lookup template.Mapping) (string, error) {
-	note := func(part string, lookup template.Mapping, c *template.Config) (string, error) {
-		value, applied, err := template.DefaultReplacementAppliedFunc(part, lookup, c)
-		if !applied && err == nil {
-			l.unsetVars[variableName().FindString(part)] = true
-		}
-		return value, err
-	}
-
 	l.lastText = text
 	l.lastForeign = ""
 	watched := l.vars.recording(func(name string) (string, bool) {
@@ -388,7 +380,7 @@ func (l *projectLoader) substitute(text string, lookup template.Mapping) (string
 		}
 		return lookup(name)
 	})
-	return template.SubstituteWithOptions(text, watched, template.WithoutLogging, template.WithReplacementFunction(note))
+	return expand(text, watched, func(name string) { l.unsetVars[name] = true })
 }
 
 // addNotes reports unsupported attributes and unset variables.

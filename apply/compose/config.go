@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -219,6 +220,27 @@ func (c *Config) Hashes(services []string) (lines []string, err error) {
 	}
 
 	return lines, c.envErr
+}
+
+// An OptionalEnvFile is an entry of a service's env_file that need not exist.
+type OptionalEnvFile struct {
+	Service, Path string
+	Overridden    []string // the variables that the service sets by itself
+	HasDotEnv     bool     // the service also reads .env, and so gets the project's variables
+}
+
+// OptionalEnvFiles returns those of the enabled services. c must have been loaded with NoEnvResolution, and with interpolation.
+func (c *Config) OptionalEnvFiles() (all []OptionalEnvFile) {
+	isDotEnv := func(f types.EnvFile) bool { return f.Path == filepath.Join(c.project.WorkingDir, dotEnv) }
+	for _, name := range c.project.ServiceNames() {
+		s := c.project.Services[name]
+		for _, f := range s.EnvFiles {
+			if !f.Required {
+				all = append(all, OptionalEnvFile{name, f.Path, slices.Collect(maps.Keys(s.Environment)), slices.ContainsFunc(s.EnvFiles, isDotEnv)})
+			}
+		}
+	}
+	return all
 }
 
 // Attaches reports whether the output of a service is shown by default.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -24,13 +23,16 @@ type Blanks struct {
 }
 
 // IgnoredEnv returns the sorted names of the variables that have values in a .env that isn't uploaded.
-func (t *WorkTree) IgnoredEnv() []string {
-	if !t.Ignores(".env") {
+func (t *WorkTree) IgnoredEnv() []string { return t.ignoredVariables(".env") }
+
+// ignoredVariables is IgnoredEnv for any env file, given by its slash-separated path below t.Dir.
+func (t *WorkTree) ignoredVariables(file string) []string {
+	if !t.Ignores(file) {
 		return nil
 	}
 
 	// Without the names, the brain still refuses the values that would be empty.
-	values, _ := compose.ReadEnvFile(t.reader, filepath.Join(t.Dir, ".env"), func(string) (string, bool) { return "", false })
+	values, _ := compose.ReadEnvFile(t.reader, filepath.Join(t.Dir, file), func(string) (string, bool) { return "", false })
 	maps.DeleteFunc(values, func(name, value string) bool { return value == "" || compose.IsOption(name) })
 	names := slices.Sorted(maps.Keys(values))
 	return names[:min(len(names), app.MaxVariables)]
@@ -111,41 +113,4 @@ func (v loadedVariables) isUsed(name string) bool {
 		}
 	}
 	return false
-}
-
-// NeededVariables returns those of the names that the files of a source, which may be nil, ask for without a default. A source that takes
-// all variables, as with a Dockerfile, asks for none in particular.
-func NeededVariables(s *app.ReleaseSource, names []string) (needed []string) {
-	if s == nil {
-		return nil
-	}
-
-	files := slices.Clone(s.Files)
-	for _, part := range s.Parts {
-		files = append(files, part.Files...)
-	}
-	var text strings.Builder
-	for _, f := range files {
-		for line := range strings.Lines(f.Content + "\n") {
-			if !strings.HasPrefix(strings.TrimSpace(line), "#") {
-				text.WriteString(line)
-			}
-		}
-	}
-
-	plain := map[string]bool{}
-	withDefault := map[string]bool{}
-	for _, m := range regexp.MustCompile(`\$\$|\$\{?(\w+)(:?[-+])?`).FindAllStringSubmatch(text.String(), -1) {
-		hasDefault := strings.HasPrefix(m[0], "${") && m[2] != ""
-		withDefault[m[1]] = withDefault[m[1]] || hasDefault
-		plain[m[1]] = plain[m[1]] || !hasDefault
-	}
-
-	for _, name := range apply.SortedSet(slices.Clone(names)) {
-		isPassedByName := !withDefault[name] && !slices.Contains(s.Variables, "*")
-		if slices.Contains(s.Variables, name) && (plain[name] || isPassedByName) {
-			needed = append(needed, name)
-		}
-	}
-	return needed
 }

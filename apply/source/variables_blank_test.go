@@ -74,31 +74,3 @@ func TestIgnoredEnv(t *testing.T) {
 		}
 	}
 }
-
-func TestNeededVariables(t *testing.T) {
-	for attributes, isNeeded := range map[string]bool{
-		"environment: {X: '${A}'}":                  true,
-		"command: serve $A-suffix":                  true,
-		"environment: {X: '${A:?}'}":                true,
-		"environment: [A]":                          true,
-		"environment: {X: '${A:-1}', Y: '${A}'}":    true,
-		"env_file: .env, command: 'serve ${A}'":     true,
-		"environment: {X: '${A:-1}', Y: '${A+on}'}": false,
-		"environment: {X: '${AB}', Y: '$$A'}":       false,
-		"env_file: .env":                            false,
-	} {
-		dir := writeFiles(t, map[string]string{"compose.yaml": "# It can use ${A}.\nname: shop\nservices: {web: {image: x, " + attributes + "}}"})
-		vars := app.ProjectVariables{}.With(app.VariablesChange{Set: map[string]string{"A": "1"}}, app.Owner{}, time.Time{})
-		f, err := Load(t.Context(), Source{Dir: dir, Repository: dir, Variables: FixedVariables(vars)})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := NeededVariables(new(f.ReleaseSource(nil, nil, false)), []string{"A"}); (len(got) == 1) != isNeeded {
-			t.Errorf("%s: got %v, want A: %t", attributes, got, isNeeded)
-		}
-	}
-
-	if got := NeededVariables(&app.ReleaseSource{App: "web", Variables: []string{"*"}}, []string{"A"}); got != nil {
-		t.Errorf("the app of a Dockerfile needs %v", got)
-	}
-}

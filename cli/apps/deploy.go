@@ -49,7 +49,7 @@ devices, use 'compose up' instead.`,
 	fl.BoolVar(&d.reset, "reset", false, resetHelp)
 	rehearseFlag(cmd, &d.rehearse)
 	fl.BoolVar(&d.noWait, "no-wait", false, "return once the files are uploaded")
-	fl.BoolVar(&d.yes, "force", false, "replace newer commits and apps from other directories, and use defaults for what an ignored .env has")
+	fl.BoolVar(&d.yes, "force", false, "replace newer commits and apps from other directories, and do without the values in ignored env files")
 	cmdutil.AdviseOnFlags(cmd, "image i", "'ltc create APP IMAGE' runs an image, and 'ltc update APP --image IMAGE' changes it")
 	cmdutil.AdviseOnFlags(cmd, "f file", "'ltc apply -f FILE' deploys a file")
 	cmdutil.AdviseOnFlags(cmd, "e env", "'ltc env set NAME=VALUE' sets a project's variables")
@@ -86,6 +86,9 @@ func (d *deployCmd) run(ctx context.Context, dir string) error {
 	}
 	if !d.yes {
 		upload.IgnoredEnv = tree.IgnoredEnv()
+		if err := d.checkEnvFiles(ctx, tree, upload); err != nil {
+			return err
+		}
 	}
 
 	release, err := d.upload(ctx, tree, upload)
@@ -116,6 +119,20 @@ func (d *deployCmd) run(ctx context.Context, dir string) error {
 		d.warnOfStopped(ctx, release)
 	}
 	return nil
+}
+
+// checkEnvFiles is source.WorkTree.CheckEnvFiles for the project that an upload goes to.
+func (d *deployCmd) checkEnvFiles(ctx context.Context, tree *source.WorkTree, upload api.DeployUpload) error {
+	if !upload.Compose {
+		return nil
+	}
+
+	project, _, _ := strings.Cut(upload.Name, "/")
+	vars, err := d.brain.VariableValues(ctx, project)
+	if err != nil && !errors.Is(err, app.ErrForbidden) { // the upload says who may deploy
+		return fmt.Errorf("get the variables of the project %s: %w", project, err)
+	}
+	return tree.CheckEnvFiles(ctx, project, vars)
 }
 
 // warnOfStopped says so if a release's apps don't run, because they were stopped before.

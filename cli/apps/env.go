@@ -84,7 +84,7 @@ func newEnvUnset(st *cmdutil.Streams) *cobra.Command {
 		Use:   "unset NAME…",
 		Short: "Remove variables, and deploy the project without them",
 		Long: `Remove variables, and deploy the project without them. Values that are remembered from 'compose up' are removed, too.
-A variable that the project's files use without a default needs --force.`,
+A variable that an app gets needs --force, unless it's a plain setting, such as LOG_LEVEL=debug, that the files can do without.`,
 		Example: st.Program + " env unset --project shop LOG_LEVEL",
 		Args:    cmdutil.RangeArgs(1, -1, "at least one NAME"),
 	}

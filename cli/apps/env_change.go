@@ -30,7 +30,7 @@ func changesVariables(st *cmdutil.Streams, cmd *cobra.Command, parse func([]stri
 	cmd.Flags().BoolVar(&noDeploy, "no-deploy", false, "only store the change, for the next deploy")
 	forceHelp := "also set variables that replace the URL of a bound database"
 	if cmd.Name() == "unset" {
-		forceHelp = "also remove variables that the project's files use without a default"
+		forceHelp = "also remove variables that are in use"
 	}
 	cmd.Flags().BoolVar(&force, "force", false, forceHelp)
 

@@ -150,7 +150,7 @@ func (r *Runner) CheckVariables(who app.Principal, project string, change app.Va
 	return next, next.Validate()
 }
 
-// checkNotInUse returns an ErrConflict if a change removes a value that the project's files need. It may be the only copy of a password.
+// checkNotInUse returns an ErrConflict if a change removes a value that the project's apps need. It may be the only copy of a password.
 func (r *Runner) checkNotInUse(project string, vars app.ProjectVariables, change app.VariablesChange) error {
 	if len(change.Unset) == 0 || change.UnsetUsed {
 		return nil
@@ -169,9 +169,9 @@ func (r *Runner) checkNotInUse(project string, vars app.ProjectVariables, change
 	}
 
 	for _, release := range current {
-		if used := source.NeededVariables(release.Source, removed); len(used) > 0 {
-			return app.Conflict("nothing was changed, because the files of release %d use %s without a default: "+
-				"deploy files that don't, or run 'ltc env unset --project %s --force %s'",
+		if used := source.VariablesInUse(release.Source, release.Resolved, vars, removed); len(used) > 0 {
+			return app.Conflict("nothing was changed, because release %d uses %s, and would get an empty value or a default instead: "+
+				"if its apps can do without, run 'ltc env unset --project %s --force %s'",
 				release.Number, strings.Join(used, ", "), project, strings.Join(used, " "))
 		}
 	}

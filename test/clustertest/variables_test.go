@@ -93,7 +93,7 @@ secrets: {key: {file: key}}`})
 
 	c.Brain.Stop()
 	c.Brain.Start()
-	releases := must(c.ChangeVariables(ctx, "shop", app.VariablesChange{Unset: []string{"PASSWORD"}}))(t)
+	releases := must(c.ChangeVariables(ctx, "shop", app.VariablesChange{Unset: []string{"PASSWORD"}, UnsetUsed: true}))(t)
 	expectDeploy(t, c.Client, releases[0], app.ReleaseSucceeded, "")
 	expectEnv("map[EARLY:2]")
 

@@ -109,7 +109,7 @@ function change(project, had, done) {
             s=${set}
             name="unsetUsed"
             label="Also remove variables that are in use"
-            hint="Where the files have no default, the value becomes empty."
+            hint="The apps get an empty value or a default instead."
           />`
         }`,
     run: async (f) => {

@@ -1,0 +1,67 @@
+package source
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"lattice/app"
+	"lattice/apply"
+	"lattice/apply/compose"
+)
+
+// CheckEnvFiles returns a Failure if an upload would leave out an optional env_file, and a service would go without its values. Only this
+// machine can tell that the file exists. vars are those of the project. The brain deals with .env and with required files.
+func (t *WorkTree) CheckEnvFiles(ctx context.Context, project string, vars app.ProjectVariables) error {
+	files := slices.DeleteFunc(ComposeFilesIn(t.Dir), func(path string) bool { return t.Ignores(filepath.Base(path)) })
+	if len(files) == 0 {
+		return nil
+	}
+
+	options := vars.Env()
+	maps.DeleteFunc(options, func(name, _ string) bool { return !compose.IsOption(name) })
+	src := Source{Dir: t.Dir, Repository: t.Dir, ComposeFiles: files, Env: options, Project: project}
+	src.Variables = FixedVariables(vars)
+	src.Written = t.reader.Written
+	config, err := LoadConfig(ctx, src, compose.ConfigOptions{NoEnvResolution: true})
+	if err != nil { // the brain says what is wrong with the files
+		return nil
+	}
+
+	for _, f := range config.OptionalEnvFiles() {
+		name, err := filepath.Rel(t.Dir, f.Path)
+		name = filepath.ToSlash(name)
+		if err != nil || !filepath.IsLocal(name) || name == ".env" {
+			continue
+		}
+
+		arrives := func(variable string) bool {
+			_, isStored := vars.Values[variable]
+			return slices.Contains(f.Overridden, variable) || (isStored && f.HasDotEnv) || isRemembered(vars, name, variable)
+		}
+		if lost := slices.DeleteFunc(t.ignoredVariables(name), arrives); len(lost) > 0 {
+			return &apply.Failure{
+				Kind: apply.BadInput,
+				Err: fmt.Errorf("nothing was deployed, because .gitignore keeps %s out of the upload, so %s would lack its values for %s",
+					name, f.Service, strings.Join(lost, ", ")),
+				Details: []string{"If the file is only for development, name it in a compose.override.yaml that Git ignores, or add --force."},
+				Hint: fmt.Sprintf("run 'ltc env import --project %s --no-deploy %s', and end the service's env_file with "+
+					"`{path: .env, required: false}`, which passes on the project's variables", project, apply.ShellWord(name)),
+			}
+		}
+	}
+	return nil
+}
+
+// isRemembered reports whether a local deploy has left the value that a variable has in an env file.
+func isRemembered(vars app.ProjectVariables, file, variable string) bool {
+	for _, remembered := range vars.Remembered {
+		if slices.ContainsFunc(remembered.Values, func(v app.Variable) bool { return v.File == file && v.Name == variable }) {
+			return true
+		}
+	}
+	return false
+}
