@@ -2,6 +2,7 @@ package compose
 
 import (
 	"cmp"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -88,6 +89,19 @@ func (c converter) networks() []string {
 // networkName returns the full name of the network with a key in the file.
 func (c converter) networkName(key string) string {
 	return cmp.Or(c.project.Networks[key].Name, c.project.Name+"_default")
+}
+
+// OwnNetworks returns the keys of the networks that are named after the project, in order, with those names.
+func (p *Project) OwnNetworks() iter.Seq2[string, string] {
+	return func(yield func(key, name string) bool) {
+		for _, key := range p.model.NetworkNames() {
+			network := p.model.Networks[key]
+			isOwn := !bool(network.External) && network.Name == p.model.Name+"_"+key
+			if isOwn && !yield(key, network.Name) {
+				return
+			}
+		}
+	}
 }
 
 // addresses returns the IPv4 addresses that the file gives to the service.

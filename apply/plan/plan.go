@@ -187,6 +187,9 @@ func New(f *source.Files, layout directories.Layout, state apply.State, o Option
 	if problems = portConflicts(d.Steps, live, state.RouterPorts); len(problems) > 0 {
 		return nil, apply.Fail(apply.BadInput, errors.New(strings.Join(problems, "\n")))
 	}
+	if err := d.checkNetworks(state); err != nil {
+		return nil, err
+	}
 	if err := d.checkData(state); err != nil {
 		return nil, err
 	}
@@ -277,6 +280,9 @@ func (d *Deployment) resolve(spec manifest.Spec, have app.App, state apply.State
 	}
 
 	if err := checkOwnPorts(spec.App, have, state); err != nil {
+		return app.App{}, err
+	}
+	if err := d.Files.CheckExternalVolumes(spec.App, have, state); err != nil {
 		return app.App{}, err
 	}
 

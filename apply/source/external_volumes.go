@@ -45,7 +45,7 @@ func UseExternalVolumes(a *app.App, have app.App, mounts []externalMount, state 
 			continue
 		}
 
-		source, exists := externalVolume(state.VolumesFor(project), m.source, m.name, project)
+		source, exists := externalVolume(m.candidates(have, state), m.source, m.name, project)
 		if !exists && a.Volumes[i].ComposeName != "" {
 			continue // the project creates it
 		}
@@ -59,6 +59,37 @@ func UseExternalVolumes(a *app.App, have app.App, mounts []externalMount, state 
 	}
 
 	return notes
+}
+
+// candidates returns the volumes among which to look for m. An app keeps the one that it has, even if another has got the same name since.
+func (m externalMount) candidates(have app.App, state apply.State) []app.VolumeStatus {
+	all := state.VolumesFor(app.ProjectOf(m.app))
+	isMounted := func(v app.VolumeStatus) bool {
+		return slices.ContainsFunc(have.NamedVolumes(), func(o app.Volume) bool { return v.Is(o.Key(have.Name, 0)) })
+	}
+	if !slices.ContainsFunc(volumesCalled(all, m.name), isMounted) {
+		return all
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(v app.VolumeStatus) bool { return isCalled(v, m.name) && !isMounted(v) })
+}
+
+// CheckExternalVolumes returns an error if a name in the files could mean several volumes for a: shop_admin_data is both admin_data of the
+// project shop and data of shop_admin. have is the app so far.
+func (f *Files) CheckExternalVolumes(a, have app.App, state apply.State) error {
+	project := app.ProjectOf(a.Name)
+	for _, m := range f.External {
+		if m.app != a.Name || state.Project(project).Fork != nil {
+			continue
+		}
+
+		all := m.candidates(have, state)
+		if found := volumesCalled(all, m.name); len(found) > 1 && !hasVolume(all, project, m.source) {
+			return fmt.Errorf("%s mounts the volume %s, which could be %s or %s: remove one of them, or copy the one that you mean with "+
+				"'ltc volume backup VOLUME' and 'ltc volume restore BACKUP --as %s.%s'",
+				a.Name, m.name, found[0].VolumeKey, found[1].VolumeKey, m.source, project)
+		}
+	}
+	return nil
 }
 
 func isVisible(key app.VolumeKey, state apply.State) bool {
@@ -94,23 +125,32 @@ func (f *Files) MissingVolumes(a, have app.App, state apply.State) (names []stri
 // data, another project's volume only matches if name includes that project, or was set explicitly in that project's
 // file.
 func externalVolume(all []app.VolumeStatus, source, name, project string) (of string, exists bool) {
-	has := func(project, name string) bool {
-		return slices.ContainsFunc(all, func(v app.VolumeStatus) bool { return !v.Removing && v.Project == project && v.Name == name })
-	}
-	if has(project, source) {
+	if hasVolume(all, project, source) {
 		return source, true
 	}
-
-	for _, v := range all {
-		if !v.Removing && isCalled(v, name) {
-			return v.Name + "." + v.Project, true
-		}
+	if found := volumesCalled(all, name); len(found) == 1 {
+		return found[0].Name + "." + found[0].Project, true
 	}
 
 	if project == app.DefaultProject {
 		return source, false
 	}
-	return source + "." + app.DefaultProject, has(app.DefaultProject, source)
+	return source + "." + app.DefaultProject, hasVolume(all, app.DefaultProject, source)
+}
+
+func hasVolume(all []app.VolumeStatus, project, name string) bool {
+	return slices.ContainsFunc(all, func(v app.VolumeStatus) bool { return !v.Removing && v.Project == project && v.Name == name })
+}
+
+// volumesCalled returns the volumes that have a name of Docker's, each of them once.
+func volumesCalled(all []app.VolumeStatus, name string) (found []app.VolumeStatus) {
+	for _, v := range all {
+		isKnown := slices.ContainsFunc(found, func(o app.VolumeStatus) bool { return o.VolumeKey == v.VolumeKey })
+		if !v.Removing && isCalled(v, name) && !isKnown {
+			found = append(found, v)
+		}
+	}
+	return found
 }
 
 // isCalled reports whether every project knows a volume by a name of Docker's.
