@@ -171,6 +171,31 @@ func TestPush(t *testing.T) {
 
 // Archives are untrusted input: Open reads or refuses them, and writes nothing that Close
 // doesn't delete.
+func TestSaveOnlyReplacesTheSameImage(t *testing.T) {
+	srv := httptest.NewServer(registry.New())
+	defer srv.Close()
+
+	host := strings.TrimPrefix(srv.URL, "http://")
+	file := filepath.Join(t.TempDir(), "shop-web.tar")
+	for _, c := range []struct {
+		repo string
+		want error
+	}{{"shop/web", nil}, {"shop-web", app.ErrConflict}, {"shop:web", app.ErrConflict}, {"shop/web", nil}} {
+		ref, err := name.ParseReference(host + "/" + c.repo)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := remote.Write(ref, image(t)); err != nil {
+			t.Fatal(err)
+		}
+
+		from := archive.Remote{Host: host, Repo: c.repo, Transport: remote.DefaultTransport}
+		if err := archive.Save(t.Context(), from, file); !errors.Is(err, c.want) {
+			t.Errorf("%s: got %v, want %v", c.repo, err, c.want)
+		}
+	}
+}
+
 func FuzzOpen(f *testing.F) {
 	for _, path := range []string{docker(f, "a:1"), docker(f, "a:1", "b:1"), oci(f, nil)} {
 		b, err := os.ReadFile(path)
