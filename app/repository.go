@@ -34,6 +34,10 @@ type Repository struct {
 	Path     string   `json:"path,omitempty"`     // the directory or file in the repository to deploy; empty: the root
 	Interval Duration `json:"interval,omitempty"` // the time between checks for new commits, from 1 second to 24 hours; 0: 1 minute
 
+	// Set is the set of apps that commits replace; empty: the one named after the project. In a request, empty means the same as before,
+	// or else the project's source.
+	Set string `json:"set,omitempty"`
+
 	// Variables are the project's, by name. A request sets those that it has, and removes those in UnsetVariables.
 	Variables      map[string]string `json:"variables,omitempty" secret:"value"`
 	UnsetVariables []string          `json:"unset_variables,omitempty"` // names; only in a request
@@ -157,6 +161,9 @@ func ParseGitAddress(text string) (GitAddress, error) {
 // Name returns the repository's own name, such as shop for https://example.com/team/shop.git.
 func (a GitAddress) Name() string { return strings.TrimSuffix(path.Base(a.Path), ".git") }
 
+// SetName returns the name of the set that r deploys.
+func (r Repository) SetName() string { return cmp.Or(r.Set, r.Project) }
+
 // VariablesChange returns how a request changes the project's variables.
 func (r Repository) VariablesChange() VariablesChange {
 	c := VariablesChange{Set: maps.Clone(r.Variables), Unset: r.UnsetVariables}
@@ -199,6 +206,8 @@ func (r Repository) Validate() error {
 		return err
 	case !IsProjectName(r.Project):
 		return Invalid("%.100q is not the name of a project: use lowercase letters, digits and hyphens", r.Project)
+	case r.Set != "" && !IsProjectName(r.Set):
+		return Invalid("%.100q is not the name of a set: use lowercase letters, digits and hyphens", r.Set)
 	case len(r.Branch) > 250 || badBranch().MatchString(r.Branch):
 		return Invalid("%.100q is not the name of a branch", r.Branch)
 	case len(r.Path) > 1000 || strings.HasPrefix(r.Path+"/", "../") || strings.ContainsFunc(r.Path, isControl):

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -116,5 +117,29 @@ func TestFollowWarnsIfNoTagMatches(t *testing.T) {
 	u.says("ltc update db --follow=17.x", "warning:", "matches 17.x", "exit 0")
 	if out := u.run("ltc update db --follow=18.x 2>&1"); strings.Contains(out, "gets no updates") {
 		t.Errorf("a newer tag matches, but it says:\n%s", out)
+	}
+}
+
+func TestApplyGitReplacesTheProjectsSource(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	c := clustertest.NewWithCell(t)
+	repo := gittest.New(t)
+	dir := t.TempDir()
+	u := newUser(t, c)
+	if err := errors.Join(c.PushImage("cluster/shop/web", c.Ready.Token), os.WriteFile(dir+"/ca", []byte(repo.CA), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+
+	u.run("cd " + dir + "; echo 'services: {old: {image: cluster/shop/web}}' >compose.yaml; ltc deploy --project shop --name web")
+	repo.Commit("compose.yaml", "services: {new: {image: cluster/shop/web}}\n")
+	add := "echo " + gittest.Token + " | ltc apply --git " + repo.URL + " --token-file - --ca " + dir + "/ca --force"
+	u.says("! "+add, "the project shop was deployed as web", "--set web", "exit 0")
+	u.says(add+" --set web", "new.shop created.", "old.shop", "exit 0")
+
+	repo.Commit("compose.yaml", "services: {newer: {image: cluster/shop/web}}\n")
+	u.says(add+"; ltc repository sync shop", "exit 0")
+	if got := u.run("ltc status --project shop -q"); got != "newer.shop\n" {
+		t.Errorf("the project has the apps %q", got)
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"lattice/apply"
 )
 
-// This file decides which of a project's sources an uploaded directory replaces.
+// This file decides which of a project's sources an uploaded directory or a repository replaces.
 
 // Deployed is what a cluster runs, as far as the user can see it.
 type Deployed struct {
@@ -91,6 +91,28 @@ func (d Deployed) Choose(c Candidate, suggested Destination) (Destination, error
 			project, strings.Join(sets, " and "), suggested.Name),
 		Hint: fmt.Sprintf("add --name %s to replace that, or --name %s to deploy the directory beside it", sets[0], suggested.Name),
 	}
+}
+
+// ChooseFor returns the set that a project's first repository replaces. Like a directory, it never adds a second source unasked. The
+// error is an ErrConflict that asks for the name.
+func (d Deployed) ChooseFor(r app.Repository) (string, error) {
+	sets := d.setsOf(r.Project)
+	if len(sets) == 0 || r.Project == app.DefaultProject {
+		return r.Project, nil
+	}
+
+	originals := slices.DeleteFunc(slices.Clone(sets), func(set string) bool {
+		deployed := d.codeOf(r.Project, set)
+		return deployed.Origin != repositoryName(r.URL) || deployed.Path != r.Path
+	})
+	switch {
+	case len(originals) == 1:
+		return originals[0], nil
+	case slices.Contains(sets, r.Project):
+		return r.Project, nil
+	}
+	return "", app.Conflict("the project %s was deployed as %s: add --set %s to 'ltc apply --git URL' to replace that, "+
+		"or --set %[1]s to deploy the repository beside it", r.Project, strings.Join(sets, " and "), sets[0])
 }
 
 // CheckNotBehind returns a Failure if a directory lacks the commit that runs at a destination. Forks are for trying any commit.

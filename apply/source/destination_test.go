@@ -79,6 +79,32 @@ func TestChooseDestination(t *testing.T) {
 	}
 }
 
+func TestChooseTheSetOfARepository(t *testing.T) {
+	const asks = "add --set web"
+	for _, tt := range []struct {
+		name, project, repository, path string
+		sets                            []string
+		want                            string
+	}{
+		{"a new project", "shop", "web", "", []string{"blog/web"}, "shop"},
+		{"the project's source", "shop", "Web.git", "", []string{"shop/web"}, "web"},
+		{"one of two", "shop", "web", "", []string{"shop/shop", "shop/web"}, "web"},
+		{"the whole project", "shop", "other", "", []string{"shop/shop"}, "shop"},
+		{"another repository", "shop", "api", "", []string{"shop/web"}, asks},
+		{"another part of the repository", "shop", "web", "api", []string{"shop/web"}, asks},
+		{"the default project", "default", "api", "", []string{"default/web"}, "default"},
+	} {
+		r := app.Repository{Project: tt.project, URL: "https://example.com/team/" + tt.repository, Path: tt.path}
+		got, err := deployedAs(app.TriggerPush, tt.sets...).ChooseFor(r)
+		if err != nil && strings.Contains(err.Error(), asks) {
+			got = asks
+		}
+		if got != tt.want {
+			t.Errorf("%s: got %q and %v, want %q", tt.name, got, err, tt.want)
+		}
+	}
+}
+
 func TestOnlyRunningCodeRefusesAnOlderCheckout(t *testing.T) {
 	removed := deployedAs(app.TriggerPush, "shop/shop")
 	removed.Apps = nil

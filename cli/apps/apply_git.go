@@ -52,7 +52,7 @@ func (g *gitFlags) check(cmd *cobra.Command) error {
 		if cmd.Flags().Changed("file") {
 			return cmdutil.UsageError(cmd, "--git can't be combined with --file: name a file in the repository with --path")
 		}
-		return cmdutil.OnlyWith(cmd, "git", append(strings.Fields("prune force dry-run no-wait timeout output"), onlyWithGit...)...)
+		return cmdutil.OnlyWith(cmd, "git", append(strings.Fields("set prune force dry-run no-wait timeout output"), onlyWithGit...)...)
 	}
 
 	for _, name := range onlyWithGit {
@@ -145,6 +145,7 @@ func (a *applyCmd) applyGit(cmd *cobra.Command, g *gitFlags, dry bool) error {
 	}
 
 	want.URL = g.url
+	want.Set = cmp.Or(a.files.Set, old.Set)
 	if want, err = g.change(cmd, st, want); err != nil {
 		return err
 	}
@@ -211,10 +212,10 @@ func (a *applyCmd) confirmRepository(ctx context.Context, c *client.Client, old,
 	}
 }
 
-// planNewSource returns the first deploy from another repository, branch or path. The plan is empty if those stay the same, or
-// the project doesn't exist yet.
+// planNewSource returns the first deploy from another repository, branch or path, or to another set. The plan is empty if those stay
+// the same, or the project doesn't exist yet.
 func planNewSource(ctx context.Context, c *client.Client, old, want app.Repository) (app.DeployPlan, error) {
-	if old.URL == want.URL && old.Branch == want.Branch && old.Path == want.Path {
+	if old.URL == want.URL && old.Branch == want.Branch && old.Path == want.Path && old.Set == want.Set {
 		return app.DeployPlan{}, nil
 	}
 

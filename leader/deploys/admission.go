@@ -9,6 +9,7 @@ import (
 
 	"lattice/app"
 	"lattice/app/fork"
+	"lattice/apply/source"
 	"lattice/internal/printable"
 )
 
@@ -93,6 +94,15 @@ func (r *Runner) CheckNew(project string) error {
 		return app.Conflict("the project %s already exists, and is being deployed: choose another name, or open that project", project)
 	}
 	return r.checkNoApps(project)
+}
+
+// ChooseSet is source.Deployed.ChooseFor for what the project runs now.
+func (r *Runner) ChooseSet(repository app.Repository) (string, error) {
+	deployed := source.Deployed{Releases: r.Releases(repository.Project)}
+	for _, a := range r.appsOf(repository.Project) {
+		deployed.Apps = append(deployed.Apps, app.Status{App: a})
+	}
+	return deployed.ChooseFor(repository)
 }
 
 // checkNoApps lets databases pass, because people create them before the first deploy.

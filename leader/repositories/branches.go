@@ -58,7 +58,6 @@ func (s *Set) Download(ctx context.Context, project, branch string) (_ deploys.R
 		return deploys.Request{}, nil, d.unusable
 	}
 
-	d.request.Name = project
 	d.request.Branch = branch
 	return d.request, d.remove, nil
 }

@@ -119,6 +119,7 @@ func (s *Set) downloadIn(ctx context.Context, queue string, r record, sec secret
 	head, err := s.receive(ctx, s.remote(r, sec), r.Branch, repo)
 	d.request = deploys.Request{
 		Project:    r.Project,
+		Name:       r.SetName(),
 		User:       r.User,
 		UserID:     r.UserID,
 		Trigger:    app.TriggerGit,

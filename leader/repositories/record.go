@@ -68,7 +68,8 @@ func (had secrets) keep(want app.Repository) (sec secrets, err error) {
 
 // deploysLike reports whether a commit has the same effect with either record, given the same variables.
 func (r record) deploysLike(other record) bool {
-	return r.URL == other.URL && r.Branch == other.Branch && r.Path == other.Path && r.work().Owner == other.work().Owner
+	hasSameFiles := r.URL == other.URL && r.Branch == other.Branch && r.Path == other.Path
+	return hasSameFiles && r.SetName() == other.SetName() && r.work().Owner == other.work().Owner
 }
 
 // newestDeploy returns the first of a project's deploys that comes from a repository, or the zero value.

@@ -45,6 +45,7 @@ type Deployer interface {
 	Plan(ctx context.Context, r deploys.Request) (app.DeployPlan, error)
 	Fail(r deploys.Request, err error) app.Release
 	Releases(project string) []app.Release
+	ChooseSet(r app.Repository) (string, error)
 
 	Variables(project string) (app.ProjectVariables, error)
 	CheckVariables(who app.Principal, project string, change app.VariablesChange) (app.ProjectVariables, error)
@@ -257,7 +258,16 @@ func (s *Set) prepare(ctx context.Context, user string, want app.Repository) (r 
 	}
 
 	var had secrets
-	old, _ := s.records.Get(want.Project)
+	old, exists := s.records.Get(want.Project)
+	switch {
+	case want.Set != "":
+	case exists:
+		want.Set = old.Set
+	default:
+		if want.Set, err = s.cfg.Deployer.ChooseSet(want); err != nil {
+			return r, sec, err
+		}
+	}
 	if old.URL == want.URL {
 		want.HostKey = cmp.Or(want.HostKey, old.HostKey)
 		if old.work().IsCoveredBy(s.cfg.Account(user)) || app.PrincipalFromContext(ctx).IsAdmin() {
