@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"lattice/app"
 	"lattice/app/sessions"
 	"lattice/cells"
 )
@@ -79,11 +78,6 @@ func (h *Host) ExecSync(ctx context.Context, guid string, args []string) (code i
 	out, readErr := io.ReadAll(p.Stdout())
 	code, err = p.Wait()
 	return code, string(out), cmp.Or(ctx.Err(), readErr, err)
-}
-
-// AttachProcess fails, because main processes have no input.
-func (*Host) AttachProcess(context.Context, string) (cells.Process, error) {
-	return nil, app.ErrNotFound
 }
 
 // A command is a Program that runs beside the main process. It implements cells.Process.

@@ -30,6 +30,8 @@ type container struct {
 	started  time.Time
 	done     chan struct{} // closed when the main process has ended
 
+	attachment *attachment // nil without cells.Spec.Attached
+
 	files    files
 	exit     cells.Exit    // valid once done is closed
 	thawed   chan struct{} // closed by the next thaw; nil: the container isn't frozen
@@ -78,6 +80,10 @@ func (h *Host) Start(ctx context.Context, s cells.Spec) error {
 		conns:    map[*conn]bool{},
 	}
 	c.main = c.newProcess(context.Background(), s, output)
+	if s.Attached {
+		c.attachment = newAttachment(c, output)
+		c.main.stdout = keptOutput{c.attachment}
+	}
 	h.containers[s.GUID] = c
 	c.observe(Start, strings.Join(s.Args, " "))
 	go c.run(program)
@@ -166,6 +172,7 @@ func (h *Host) Wait(ctx context.Context, guid string) (cells.Exit, error) {
 
 	select {
 	case <-c.done:
+		c.awaitClient(ctx)
 		return c.exit, nil
 	case <-ctx.Done():
 		return cells.Exit{}, ctx.Err()
