@@ -14726,6 +14726,9 @@ components:
           description: 'the time between checks for new commits, from 1 second to 24 hours; 0: 1 minute.'
           type: string
           examples: [1m30s]
+        set:
+          description: '`set` is the set of apps that commits replace; empty: the one named after the project. In a request, empty means the same as before, or else the project''s source.'
+          type: string
         variables:
           description: '`variables` are the project''s, by name. A request sets those that it has, and removes those in `unset_variables`.'
           type: object
@@ -14767,6 +14770,9 @@ components:
           description: 'the time between checks for new commits, from 1 second to 24 hours; 0: 1 minute.'
           type: string
           examples: [1m30s]
+        set:
+          description: '`set` is the set of apps that commits replace; empty: the one named after the project. In a request, empty means the same as before, or else the project''s source.'
+          type: string
         variables:
           description: '`variables` are the project''s, by name. A request sets those that it has, and removes those in `unset_variables`.'
           type: object
@@ -16967,7 +16973,7 @@ components:
           description: also add a variable that replaces the URL of a bound database.
           type: boolean
         unset_used:
-          description: also remove a variable that the project's files use without a default.
+          description: also remove a variable that is in use, such as a key or a database's URL.
           type: boolean
     Volume:
       description: A Volume is a directory whose content outlives containers.
