@@ -306,6 +306,7 @@ var errNotCopied = errors.New("can't copy the data")
 
 // copyData gives the fork its volumes, and returns its project with the record of them.
 func (m *Manager) copyData(ctx context.Context, o order) (app.Project, error) {
+	unsaved := m.persistParent(ctx, o)
 	if o.project.Fork.Source.HasData() && len(o.apps) > 0 {
 		o.progress("Copying the data")
 	}
@@ -314,7 +315,7 @@ func (m *Manager) copyData(ctx context.Context, o order) (app.Project, error) {
 		return o.project, fmt.Errorf("%w: %w", errNotCopied, err)
 	}
 
-	notes := slices.Concat(copied.Notes, m.takeWarnings(o.project.Name))
+	notes := slices.Concat(unsaved, copied.Notes, m.takeWarnings(o.project.Name))
 	return m.edit(o.project.Name, func(p *app.Project) {
 		earlier := slices.DeleteFunc(slices.Clone(p.Fork.Data), func(old app.ForkedData) bool { // the fork keeps these volumes
 			return slices.ContainsFunc(copied.Data, func(d app.ForkedData) bool { return d.To == old.To })

@@ -97,6 +97,18 @@ save() {
 	[ "$(cli save)" = OK ] || die "The server can't save its data. Is the volume full?"
 }
 
+# persist saves in the background, as the server does by itself. A cache must get no file, which it would load at its next start.
+persist() {
+	[ -n "$(config save)" ] || return 0
+	! info_has 'aof_enabled:1|loading:1|rdb_changes_since_last_save:0' || return 0
+	until reply=$(cli bgsave) && [ "${reply#Background saving started}" != "$reply" ]; do
+		echo "$reply" | grep -q 'in progress' || die "bgsave failed: $reply"
+		sleep 0.1
+	done
+	while info_has rdb_bgsave_in_progress:1; do sleep 0.1; done
+	info_has rdb_last_bgsave_status:ok || die "The server can't save its data. Is the volume full?"
+}
+
 replicate() {
 	must replicaof 127.0.0.1 $source_port
 	idle=0
