@@ -30,7 +30,7 @@ func (r Restorer) Undo(ctx context.Context, ids []string, check server.AppCheck)
 	if err != nil {
 		return result, err
 	}
-	release, err := r.hold(deleted)
+	release, err := r.keepFromGivingWay(deleted)
 	if err != nil {
 		return result, err
 	}
@@ -89,8 +89,8 @@ func (r Restorer) databasesIn(deleted []app.StoredVolume) (all []app.VolumeBacku
 	return all, nil
 }
 
-// hold keeps deleted volumes from expiring or giving way while their places are being made. release may be called twice.
-func (r Restorer) hold(deleted []app.StoredVolume) (release func(), err error) {
+// keepFromGivingWay lets deleted volumes neither give way nor expire while their places are being made. release may be called twice.
+func (r Restorer) keepFromGivingWay(deleted []app.StoredVolume) (release func(), err error) {
 	var releases []func()
 	release = sync.OnceFunc(func() {
 		for _, f := range releases {

@@ -17,7 +17,15 @@ func (vc *Controller) WithDeleted() []app.VolumeStatus { return vc.list("") }
 
 // afterDeletion returns the record of a volume that a user deletes. databases may be nil.
 func (s *State) afterDeletion(v app.StoredVolume, databases Databases, now time.Time) app.StoredVolume {
-	if !s.isWorthKeeping(v) {
+	// A fork that is being filled may have data that isn't scrubbed yet.
+	f := s.projectOf(v.Owner()).Fork
+	wasReadable := f == nil || f.IsOpen() || f.State == app.ForkRemoving
+	return s.afterRemoval(v, wasReadable, databases, now)
+}
+
+// afterRemoval returns the record of a volume that is deleted or replaced. Its data is only kept if its users could read it.
+func (s *State) afterRemoval(v app.StoredVolume, wasReadable bool, databases Databases, now time.Time) app.StoredVolume {
+	if !wasReadable || !s.isWorthKeeping(v) {
 		v.Removing = true
 		return v
 	}
@@ -26,7 +34,6 @@ func (s *State) afterDeletion(v app.StoredVolume, databases Databases, now time.
 	d := app.Deletion{StoreID: s.cluster.StoreID(), Editors: s.editorsOf(p)}
 	if p.Fork != nil {
 		d.ForkOf = p.Fork.Parent
-		d.DeveloperID = p.Fork.DeveloperID
 	}
 	if databases != nil {
 		d.Database = databases.DescribeVolume(v.VolumeKey)
@@ -36,7 +43,7 @@ func (s *State) afterDeletion(v app.StoredVolume, databases Databases, now time.
 }
 
 // isWorthKeeping reports whether a volume may have data of a user. Spares are leftovers, and Lattice makes previews, rehearsals and
-// drills itself. A fork that is being filled may have data that isn't scrubbed yet.
+// drills itself.
 func (s *State) isWorthKeeping(v app.StoredVolume) bool {
 	_, isStored := s.records[v.ID]
 	if !isStored || v.Removing || s.volumeState(v, false) == app.VolumeLost {
@@ -47,10 +54,7 @@ func (s *State) isWorthKeeping(v app.StoredVolume) bool {
 	}
 
 	f := s.projectOf(v.Owner()).Fork
-	if f == nil {
-		return true
-	}
-	return f.Purpose == app.ForkManual && (f.IsOpen() || f.State == app.ForkRemoving)
+	return f == nil || f.Purpose == app.ForkManual
 }
 
 // editorsOf returns app.Deletion.Editors for the volumes of a project.

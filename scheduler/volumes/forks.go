@@ -100,7 +100,10 @@ func (s *State) forkChange(p app.Project, made []app.StoredVolume, databases Dat
 		if s.held[old.ID] != "" || s.moves[old.ID] != "" {
 			return c, app.Conflict("volume %s is being moved or restored: try again when that's done", old.VolumeKey)
 		}
-		c.PutVolumes = append(c.PutVolumes, s.afterRefresh(old, databases, time.Now()))
+
+		// A refresh has already removed the volumes that weren't scrubbed.
+		wasReadable := s.project(p.Name).Fork.State == app.ForkRefreshing
+		c.PutVolumes = append(c.PutVolumes, s.afterRemoval(old, wasReadable, databases, time.Now()))
 	}
 	return c, nil
 }
