@@ -18,8 +18,9 @@ var (
 		Role:    Viewers,
 		Scope:   ByFilter,
 		Summary: "List the data that has been replaced or deleted, and is kept",
-		Returns: "The data, newest first. What imports have replaced is only known for running databases that the caller may enter.",
-	}).perProject(byName(func(k app.KeptData) string { return k.Owner }))
+		Returns: "The data, newest first. What imports have replaced is only known for running databases that the caller may enter. " +
+			"The list of a project also has the deleted data of its forks.",
+	}).perProject(visibleKeptData)
 	ShowVolumeSettings = declare[None, app.VolumeSettings]("volumes.showVolumeSettings", "GET /volume-settings", Operation{
 		Role:    Viewers,
 		Scope:   NoProject,
@@ -198,3 +199,14 @@ var (
 			Returns:  "A stream of progress reports. The last line is the result, or an `ErrorBody`.",
 		})
 )
+
+// visibleKeptData is byName for kept data, which may also be listed in the parent of its fork.
+func visibleKeptData(who app.Principal, all []app.KeptData) (visible []app.KeptData) {
+	visible = []app.KeptData{}
+	for _, k := range all {
+		if who.Sees(k.Owner) || who.Sees(k.OwnerIn(k.ForkOf)) {
+			visible = append(visible, k)
+		}
+	}
+	return visible
+}

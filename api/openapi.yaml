@@ -2798,7 +2798,7 @@ paths:
           schema: {type: string}
       responses:
         "200":
-          description: The data, newest first. What imports have replaced is only known for running databases that the caller may enter.
+          description: The data, newest first. What imports have replaced is only known for running databases that the caller may enter. The list of a project also has the deleted data of its forks.
           content:
             application/json:
               schema: {type: array, items: {$ref: '#/components/schemas/KeptData'}}
@@ -9943,11 +9943,11 @@ components:
       required: [store_id]
       properties:
         expires_at:
-          description: 'zero: never, because the record comes from a backup of the brain.'
+          description: 'zero: never, because a restored brain can''t tell whether it was brought back.'
           type: string
           format: date-time
         store_id:
-          description: of the brain's store at the deletion.
+          description: of the brain's store that has made or confirmed the deletion.
           type: string
         editors:
           description: '`editors` identifies the users and tokens that could read the data. The name of its project may be given to other people later.'
@@ -9955,9 +9955,6 @@ components:
           items: {type: string}
         fork_of:
           description: the parent, if the volume was in a fork.
-          type: string
-        developer_id:
-          description: as in that Fork.
           type: string
         database:
           description: what can run on the data, if it was a managed database's.
@@ -11858,6 +11855,9 @@ components:
           description: of the volumes that `way_back` brings back, beginning with this one.
           type: array
           items: {type: string}
+        fork_of:
+          description: the parent, if the data was in a fork; that project lists it, too.
+          type: string
         way_back:
           description: it has no command if there is none, and its effect is then a sentence of advice.
           $ref: '#/components/schemas/Remedy'

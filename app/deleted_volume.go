@@ -113,6 +113,15 @@ func keptDeleted(v VolumeStatus, all []VolumeStatus) KeptData {
 		ExpiresAt: v.Deleted.ExpiresAt,
 		Bytes:     v.Bytes,
 		Image:     v.Deleted.Database.Image,
+		ForkOf:    v.Deleted.ForkOf,
+	}
+	k.Delete = NewRemedy("deletes it", "volume", "remove", k.Name, "--purge")
+
+	// The brain can't tell data that has given way while it was down from data on a disk that isn't mounted.
+	if v.State == VolumeLost {
+		k.ExpiresAt = time.Time{}
+		k.WayBack.Effect = "none: cell " + v.Cell + " no longer has the data, probably because its disk needed the room"
+		return k
 	}
 
 	k.VolumeIDs = []string{v.ID}

@@ -70,9 +70,19 @@ type KeptData struct {
 	// These are only set after KeptByDeletion.
 	ExpiresAt time.Time `json:"expires_at,omitzero"`  // it goes earlier if its project's quota or the disk needs the room
 	VolumeIDs []string  `json:"volume_ids,omitempty"` // of the volumes that WayBack brings back, beginning with this one
+	ForkOf    string    `json:"fork_of,omitempty"`    // the parent, if the data was in a fork; that project lists it, too
 
 	WayBack Remedy `json:"way_back"` // it has no command if there is none, and its effect is then a sentence of advice
 	Delete  Remedy `json:"delete"`   // the command that deletes it for good
+}
+
+// OwnerIn returns the name by which the list of a project finds k. The deleted data of a fork is also listed in its parent, because
+// nothing else is left of a removed fork.
+func (k KeptData) OwnerIn(project string) string {
+	if k.ForkOf != "" && k.ForkOf == project {
+		return JoinName(ProjectOf(k.Owner), project)
+	}
+	return k.Owner
 }
 
 // KeptInVolumes returns the kept data among volumes and in their snapshots. database returns nil unless an app is a managed database.

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"context"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -26,43 +25,14 @@ What an import has replaced is inside its database, so it's only listed while th
 		Example: st.Program + " volume kept\n" + st.Program + " volume kept --project shop",
 	}
 
-	var parents map[string]string
-	// The order of the parameters is that of a client's method.
-	fetch := func(c *client.Client, ctx context.Context) (all []app.KeptData, err error) {
-		if parents, err = parentsOfDeleted(ctx, c); err != nil {
-			return nil, err
-		}
-		return c.KeptData(ctx)
-	}
-
-	// The data of a fork is also listed in its parent, because nothing else is left of a removed fork.
-	listedAs := func(k app.KeptData) string {
-		if parent := parents[k.Name]; parent != "" && parent == st.CurrentProject() {
-			return app.JoinName(app.ProjectOf(k.Owner), parent)
-		}
-		return k.Owner
-	}
-
 	return cmdutil.ListCommand(st, cmd, cmdutil.List[app.KeptData]{
 		Items: "kept data",
-		Fetch: fetch,
+		Fetch: (*client.Client).KeptData,
 		Table: func(all []app.KeptData) *cmdutil.Table { return keptTable(st.Program, all) },
 		Name:  func(k app.KeptData) string { return k.Name },
-		App:   listedAs,
+		App:   func(k app.KeptData) string { return k.OwnerIn(st.CurrentProject()) },
 		None:  "No data is kept.",
 	})
-}
-
-// parentsOfDeleted returns the parents of the forks that deleted volumes were in, by the names of the volumes.
-func parentsOfDeleted(ctx context.Context, c *client.Client) (map[string]string, error) {
-	all, err := c.VolumesWithDeleted(ctx)
-	parents := map[string]string{}
-	for _, v := range all {
-		if v.IsDeleted() {
-			parents[v.VolumeKey.String()] = v.Deleted.ForkOf
-		}
-	}
-	return parents, err
 }
 
 // keptTable has a few rows for each element, because its commands are too long for columns.
@@ -94,6 +64,8 @@ func keptTable(program string, all []app.KeptData) *cmdutil.Table {
 		}
 		if !k.ExpiresAt.IsZero() {
 			t.Row("Kept until", cmdutil.LocalTime(k.ExpiresAt))
+		} else if len(k.VolumeIDs) > 0 {
+			t.Row("Kept until", "you delete it, because the restored brain can't tell whether it was brought back")
 		}
 		t.Row("Way back", command(k.WayBack))
 		t.Row("Delete", command(k.Delete))

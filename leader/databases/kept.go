@@ -74,7 +74,8 @@ func (m *Manager) KeptData(ctx context.Context, project string) []app.KeptData {
 	const timeout, atOnce = 10 * time.Second, 4
 
 	volumes := slices.DeleteFunc(m.cfg.Scheduler.Volumes().WithDeleted(), func(v app.VolumeStatus) bool {
-		isOfOtherProject := project != "" && app.ProjectOf(v.Owner()) != project
+		isOfItsFork := v.IsDeleted() && v.Deleted.ForkOf == project
+		isOfOtherProject := project != "" && app.ProjectOf(v.Owner()) != project && !isOfItsFork
 		return isOfOtherProject || v.IsHiddenFrom(app.PrincipalFromContext(ctx))
 	})
 	all := app.KeptInVolumes(volumes, m.Server)

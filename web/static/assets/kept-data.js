@@ -33,12 +33,16 @@ const Choices = ({ k }) =>
  */
 function bringBack(k, done) {
   const [id, ...others] = k.volume_ids;
+  const details = [
+    others.length > 0 && `This includes ${count(others.length, 'other volume')} from the same deletion.`,
+    k.fork_of && 'If its fork was removed, that comes back with its own apps, variables and secrets.',
+  ];
   askJob({
     title: `Bring back ${k.from}`,
     action: 'Bring back',
     command: commandOf(k.way_back),
     effect: `${k.from} gets its data of ${moment(k.at)}, and the apps that use it restart; any newer data is kept.`,
-    details: others.length > 0 && `This includes ${count(others.length, 'other volume')} from the same deletion.`,
+    details: details.filter(Boolean).join(' '),
     run: async () => {
       const { warning } = await runJob(`/volumes/${encodeURIComponent(id)}/undo-restore`, { with: others }, 'cell');
       return warning ? `${k.from} is back, but ${warning}.` : `${k.from} is back.`;
@@ -75,6 +79,12 @@ const Buttons = ({ k, done }) =>
     <button aria-label=${'Purge ' + k.name} onClick=${() => purge(k, done)}>Purge</button>
   </div>`;
 
+/** @param {API.KeptData} k */
+const keptUntil = (k) =>
+  k.expires_at
+    ? `Kept until ${moment(k.expires_at)}, if there is room.`
+    : "Kept until you purge it, because the restored brain can't tell whether it was brought back.";
+
 /** @param {{ k: API.KeptData, done: () => void }} props */
 const Row = ({ k, done }) =>
   html`<tr>
@@ -84,7 +94,8 @@ const Row = ({ k, done }) =>
         Left by the ${k.origin === 'version_change' ? 'upgrade, restore or rollback' : k.origin} of
         ${k.from}${k.at && `, ${moment(k.at)}`}${k.image && `, with the data of ${k.image}`}
       </div>
-      ${k.expires_at && html`<div class="muted small">Kept until ${moment(k.expires_at)}, if there is room.</div>`}
+      ${k.fork_of && html`<div class="muted small">It was in a fork of ${k.fork_of}.</div>`}
+      ${k.volume_ids && html`<div class="muted small">${keptUntil(k)}</div>`}
       ${mayChange() && html`<${k.volume_ids ? Buttons : Choices} k=${k} done=${done} />`}
     </td>
     <td>${k.bytes ? bytes(k.bytes) : '–'}</td>
