@@ -13,8 +13,8 @@ const KeepDeletedFor = 7 * 24 * time.Hour
 // A Deletion says that a user has deleted a volume whose data is still kept. The volume is set aside, and only the list of kept data
 // shows it. Nothing can mount it.
 type Deletion struct {
-	ExpiresAt time.Time `json:"expires_at,omitzero"` // zero: never, because the record comes from a backup of the brain
-	StoreID   string    `json:"store_id"`            // of the brain's store at the deletion
+	ExpiresAt time.Time `json:"expires_at,omitzero"` // zero: never, because a restored brain can't tell whether it was brought back
+	StoreID   string    `json:"store_id"`            // of the brain's store that has made or confirmed the deletion
 
 	// Editors identifies the users and tokens that could read the data. The name of its project may be given to other people later.
 	Editors []string `json:"editors,omitempty"`
@@ -50,7 +50,10 @@ func (v StoredVolume) SoftDeleted(d Deletion, now time.Time) StoredVolume {
 		v.App = JoinName(strings.TrimSuffix(name, "-"+DeriveGUID(v.ID)[:8]), project)
 	}
 
+	// Its name differs from the one that a restore would give it, so that its cell can tell a restored brain whether it's deleted.
+	key := StoredVolume{ID: v.ID + " deleted", VolumeKey: v.VolumeKey}.Detached().VolumeKey
 	v = v.SetAside(now)
+	v.VolumeKey = key
 	v.Deleted = &d
 	return v
 }
@@ -92,7 +95,8 @@ func DeletedWith(v VolumeStatus, all []VolumeStatus) []VolumeStatus {
 	}
 
 	for _, other := range all {
-		if !other.IsDeleted() || other.Deleted.WasKept || ProjectOf(other.Owner()) != ProjectOf(v.Owner()) {
+		canReturn := other.IsDeleted() && !other.Deleted.WasKept && other.State != VolumeLost
+		if !canReturn || ProjectOf(other.Owner()) != ProjectOf(v.Owner()) {
 			continue
 		}
 		hasSameName := func(o VolumeStatus) bool { return o.Replaced.Volume == other.Replaced.Volume }
@@ -130,7 +134,6 @@ func keptDeleted(v VolumeStatus, all []VolumeStatus) KeptData {
 		k.WayBack.Command = append(k.WayBack.Command, other.VolumeKey.String())
 		k.VolumeIDs = append(k.VolumeIDs, other.ID)
 	}
-	k.Delete = NewRemedy("deletes it", "volume", "remove", k.Name, "--purge")
 	return k
 }
 

@@ -24,7 +24,8 @@ func TestADeletedVolumeComesBackAsItWas(t *testing.T) {
 	} {
 		v.ID = "0123456789"
 		deleted := v.SoftDeleted(app.Deletion{}, deletedAt)
-		if deleted.Is(v.VolumeKey) || !deleted.IsValid() || deleted.Backups != nil || deleted.ComposeName != "" {
+		isNamesake := deleted.Is(v.VolumeKey) || deleted.Is(v.SetAside(deletedAt).VolumeKey)
+		if isNamesake || !deleted.IsValid() || deleted.Backups != nil || deleted.ComposeName != "" {
 			t.Errorf("%s: it's kept as %+v", name, deleted)
 		}
 		if want := deletedAt.AddDate(0, 0, 7); !deleted.Deleted.ExpiresAt.Equal(want) {

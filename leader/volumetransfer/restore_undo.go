@@ -42,6 +42,18 @@ func (b *Backups) UndoRestore(ctx context.Context, ids []string, targets map[str
 	}
 	defer release()
 
+	// A cell deletes kept data by itself when its disk is short, and may not have reported that yet. A rename needs the data.
+	for _, swap := range swaps {
+		if swap.Kept.Deleted == nil || !swap.Kept.Provisioned {
+			continue
+		}
+		if err := b.renameOnCell(ctx, swap.Kept); err != nil {
+			return app.VolumeProgress{}, app.WithRemedies(
+				app.Conflict("nothing was brought back, because cell %s can't open volume %s: %v", swap.Kept.Cell, swap.Kept.VolumeKey, err),
+				app.NewRemedy("shows whether it's still there", "volume", "kept"))
+		}
+	}
+
 	if err := b.vc.volumes.UndoRestore(ctx, swaps); err != nil {
 		return app.VolumeProgress{}, err
 	}
@@ -61,11 +73,18 @@ func (b *Backups) renameOnCells(ctx context.Context, ids []string) {
 		if err != nil {
 			continue // it was lost or deleted
 		}
-		if link, err := b.vc.open(ctx, v, sessions.KindRenameVolume, app.VolumeTransfer{}); err == nil {
-			_ = sessions.WaitEnd(link) // a failure does no harm
-			link.Close()
-		}
+		_ = b.renameOnCell(ctx, v) // a failure does no harm
 	}
+}
+
+// renameOnCell gives the directory of a held volume the name of v, and fails if the cell doesn't have the volume.
+func (b *Backups) renameOnCell(ctx context.Context, v app.StoredVolume) error {
+	link, err := b.vc.open(ctx, v, sessions.KindRenameVolume, app.VolumeTransfer{})
+	if err != nil {
+		return err
+	}
+	defer link.Close()
+	return sessions.WaitEnd(link)
 }
 
 // keptNames returns the names of the given volumes that are set aside.

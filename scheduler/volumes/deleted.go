@@ -103,9 +103,16 @@ func (s *State) BringsBack(c app.StoreChange) bool {
 }
 
 // isExpendable reports whether v is a deleted volume that Lattice may delete for good. A record from a backup of the brain doesn't
-// know whether the volume has been brought back since.
+// know whether the volume has been brought back since, until isStillDeleted has confirmed it.
 func (s *State) isExpendable(v app.StoredVolume) bool {
 	return v.IsDeleted() && v.Deleted.StoreID == s.cluster.StoreID()
+}
+
+// isStillDeleted reports whether the cell of a deleted volume has it under the name that it got at that deletion. A volume that is brought
+// back loses this name on its cell.
+func (s *State) isStillDeleted(v app.StoredVolume) bool {
+	r := s.reported[v.ID][v.Cell]
+	return isLive(r) && r.VolumeKey == v.VolumeKey
 }
 
 // Expendable returns the deleted volumes that a cell may delete for good when its disk is short of room, sorted by ID. Those that are

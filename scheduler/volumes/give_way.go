@@ -127,7 +127,8 @@ func (s *State) noteGivenWay(before, after wire.CellReport) {
 	}
 }
 
-// endDeletions returns the steps that delete kept volumes for good, and those that turn off the expiry in records from a backup.
+// endDeletions returns the steps that delete kept volumes for good, and those for records from a backup: these have no expiry until
+// their cells confirm the deletion, and then get seven more days.
 func (s *State) endDeletions(now time.Time) (steps []Step) {
 	reasons := map[string]string{}
 	for _, h := range s.holdings() {
@@ -148,6 +149,10 @@ func (s *State) endDeletions(now time.Time) (steps []Step) {
 			v.Removing = true
 			step.Events = []app.Event{deletionEvent(v, "the kept data of the deleted volume %s is gone for good, because %s",
 				v.Replaced.Volume, reasons[id])}
+		case !s.isExpendable(v) && s.isStillDeleted(v):
+			v.Deleted = new(*v.Deleted)
+			v.Deleted.StoreID = s.cluster.StoreID()
+			v.Deleted.ExpiresAt = now.UTC().Add(app.KeepDeletedFor)
 		case !s.isExpendable(v) && !v.Deleted.ExpiresAt.IsZero():
 			v.Deleted = new(*v.Deleted)
 			v.Deleted.ExpiresAt = time.Time{}

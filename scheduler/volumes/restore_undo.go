@@ -69,6 +69,9 @@ func planUndoRestore(all []app.VolumeStatus, ids []string) (swaps []Swap, err er
 				app.NewRemedy("shows those that were", "volume", "kept"))
 		case len(v.Apps) > 0:
 			return nil, app.Conflict("volume %s is mounted by %s: remove it from there first", v.VolumeKey, v.Apps[0])
+		case v.IsDeleted() && v.State == app.VolumeLost:
+			return nil, app.WithRemedies(app.Conflict("volume %s can't come back, because cell %s no longer has its data", v.VolumeKey, v.Cell),
+				app.NewRemedy("shows what else is kept", "volume", "kept"))
 		case v.IsLost():
 			return nil, app.Conflict("volume %s is unavailable on cell %s: try again when it's back", v.VolumeKey, v.Cell)
 		case returning[v.Replaced.Volume].ID != "":

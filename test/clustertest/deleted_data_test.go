@@ -3,6 +3,8 @@ package clustertest_test
 import (
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -137,18 +139,67 @@ func TestDeletedVolumesGiveWayToTheQuota(t *testing.T) {
 	})
 }
 
-// The volume may have been brought back after the backup.
-func TestARestoredBrainLetsNoDeletedVolumeExpire(t *testing.T) {
+func TestARestoredBrainAsksTheCellsWhatIsStillDeleted(t *testing.T) {
 	clustertest.Virtual(t, func(t *testing.T) {
 		c, ann, _ := newDeletedNotebook(t)
 		saved := c.Backup()
+		inUse := deletedData(t, ann.Client)[0].VolumeIDs[0]
+		must(ann.UndoRestore(t.Context(), inUse, api.VolumeUndoRequest{}))(t)
 		c.Brain.Stop()
 		c.Restore(saved)
 		c.Brain.Start()
 		time.Sleep(time.Minute)
 
-		if kept := deletedData(t, ann.Client); len(kept) != 2 || !kept[0].ExpiresAt.IsZero() {
-			t.Errorf("got %+v, want two volumes without an expiry", kept)
+		kept := deletedData(t, ann.Client)
+		if len(kept) != 2 {
+			t.Fatalf("got %+v, want both volumes", kept)
+		}
+		for _, k := range kept {
+			if k.ExpiresAt.IsZero() != (k.VolumeIDs[0] == inUse) {
+				t.Errorf("only the volume that wasn't brought back may expire, but %s is kept until %v", k.Name, k.ExpiresAt)
+			}
+		}
+
+		must(c.ChangeProject(t.Context(), "shop", volumeQuota(0)))(t)
+		time.Sleep(time.Minute)
+		if kept := deletedData(t, ann.Client); len(kept) != 1 || kept[0].VolumeIDs[0] != inUse {
+			t.Errorf("got %+v, want that only the other volume has given way", kept)
+		}
+	})
+}
+
+func TestDataThatHasGivenWayUnnoticedDoesNotComeBack(t *testing.T) {
+	clustertest.Virtual(t, func(t *testing.T) {
+		c := clustertest.New(t)
+		ctx := t.Context()
+		cell := c.AddCell("a")
+		c.Program("notebook", notebook)
+		c.Create("db.shop", 1, notebookSpec("data", "journal"))
+		waitForNotes(c, "db-shop", "/write/old", "old;old;")
+		must(0, c.RemoveApp(ctx, "db.shop", true))(t)
+		time.Sleep(time.Minute)
+
+		gone := must(c.VolumesWithDeleted(ctx))(t)[0]
+		c.Brain.Stop()
+		cell.Stop()
+		must(0, os.RemoveAll(filepath.Join(cell.DataDir, gone.Dir)))(t)
+		cell.Start()
+		c.Brain.Start()
+		time.Sleep(time.Minute)
+		for _, k := range deletedData(t, c.Client) {
+			if strings.Contains(fmt.Sprint(k.WayBack.Command, k.VolumeIDs), gone.VolumeKey.String()) {
+				t.Errorf("the list offers it: %+v", k)
+			}
+		}
+		if _, err := c.UndoRestore(ctx, gone.ID, api.VolumeUndoRequest{}); !strings.Contains(fmt.Sprint(err), "no longer has its data") {
+			t.Errorf("got %v", err)
+		}
+
+		// The cell hasn't reported this one.
+		other := must(c.VolumesWithDeleted(ctx))(t)[1]
+		must(0, os.RemoveAll(filepath.Join(cell.DataDir, other.Dir)))(t)
+		if _, err := c.UndoRestore(ctx, other.ID, api.VolumeUndoRequest{}); err == nil || len(must(c.Volumes(ctx))(t)) > 0 {
+			t.Errorf("got %v, want that nothing comes back", err)
 		}
 	})
 }
