@@ -19,8 +19,7 @@ type Deletion struct {
 	// Editors identifies the users and tokens that could read the data. The name of its project may be given to other people later.
 	Editors []string `json:"editors,omitempty"`
 
-	ForkOf      string `json:"fork_of,omitempty"`      // the parent, if the volume was in a fork
-	DeveloperID string `json:"developer_id,omitempty"` // as in that Fork
+	ForkOf string `json:"fork_of,omitempty"` // the parent, if the volume was in a fork
 
 	Database DatabaseBackup `json:"database,omitzero"`  // what can run on the data, if it was a managed database's
 	WasKept  bool           `json:"was_kept,omitempty"` // other data had already taken its place

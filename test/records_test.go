@@ -90,6 +90,7 @@ var recordRules = map[string]recordRule{
 	"image-tags":          ofProject,
 	"images":              ofProject,
 	"fork-variables":      ofProject,
+	"kept-forks":          ofProject,
 	"database-archives":   ofProject,
 	"managed-services":    ofProject,
 	"placements":          ofProject,

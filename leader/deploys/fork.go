@@ -101,7 +101,7 @@ func (r *Runner) Fork(ctx context.Context, p app.Project, values map[string]stri
 		}
 
 		var first record
-		first, err = r.forkRelease(p, who, release, others)
+		first, err = r.forkRelease(p, who, release, others, fmt.Sprintf("forked from release %d of %s", release.Number, release.Project))
 		if err == nil && release.Source != nil && slices.ContainsFunc(release.Source.Variables, differs) {
 			changed = true
 			err = r.replaceRelease(ctx, first)
@@ -110,8 +110,26 @@ func (r *Runner) Fork(ctx context.Context, p app.Project, values map[string]stri
 	return changed || len(values) > 0, err
 }
 
-// forkRelease records a release of the parent as the first of its set in the fork p.
-func (r *Runner) forkRelease(p app.Project, who app.Principal, parent Release, replacements fork.Replacements) (record, error) {
+// Revive gives the fork p, whose apps exist again, the variables and the current releases that it had at its removal.
+func (r *Runner) Revive(ctx context.Context, p app.Project, vars app.ProjectVariables, current []Release) error {
+	err := r.editVariables(p.Name, "", func(app.ProjectVariables) (app.ProjectVariables, error) { return vars, nil })
+	if err != nil {
+		return err
+	}
+
+	for _, release := range slices.Backward(current) {
+		_, err := r.forkRelease(p, app.PrincipalFromContext(ctx), release, fork.Replacements{}, "brought back with the fork")
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// forkRelease records a release of the parent, or of the fork before its removal, as the first of its set in the fork p.
+func (r *Runner) forkRelease(
+	p app.Project, who app.Principal, parent Release, replacements fork.Replacements, subject string,
+) (record, error) {
 	rec := record{Release: newDeploy(Request{
 		Project: p.Name,
 		Name:    fork.SetName(p, parent.Name),
@@ -119,7 +137,7 @@ func (r *Runner) forkRelease(p app.Project, who app.Principal, parent Release, r
 		UserID:  who.ID,
 		Trigger: app.TriggerFork,
 		Commit:  parent.Commit,
-		Subject: fmt.Sprintf("forked from release %d of %s", parent.Number, parent.Project),
+		Subject: subject,
 	})}
 	rec.Checkout = parent.CodeCommit()
 	rec.State = app.ReleaseSucceeded

@@ -48,22 +48,17 @@ func (m *Manager) Create(ctx context.Context, parent string, r app.ForkRequest) 
 
 // add creates the fork that r names. The principal of ctx is an editor of parent.
 func (m *Manager) add(ctx context.Context, parent string, r app.ForkRequest) (app.ForkStatus, error) {
-	name, err := fork.Name(app.PrincipalFromContext(ctx), parent, r.Name)
+	who := app.PrincipalFromContext(ctx)
+	name, err := fork.Name(who, parent, r.Name)
 	if err != nil {
 		return app.ForkStatus{}, err
 	}
-	r.Name = name
-	return m.addAs(ctx, parent, r, nil)
-}
-
-// addAs is add for a name that the principal may give. back is nil unless the fork is for kept data.
-func (m *Manager) addAs(ctx context.Context, parent string, r app.ForkRequest, back *revival) (app.ForkStatus, error) {
-	who, name := app.PrincipalFromContext(ctx), r.Name
 	if err := validate(r); err != nil {
 		return app.ForkStatus{}, err
 	}
 
-	rec := record{Password: newPassword(), KnownTo: []app.Owner{}, StoreID: m.cfg.StoreID, Revival: back}
+	rec := m.newRecord()
+	r.Name = name
 	o, err := m.prepare(ctx, newProject(m.cfg.Scheduler.Project(parent), who, r, rec.Password, time.Now().UTC()))
 	if err != nil {
 		return app.ForkStatus{}, err
@@ -80,20 +75,39 @@ func (m *Manager) addAs(ctx context.Context, parent string, r app.ForkRequest, b
 	if err := fork.CheckNewPreview(o.project, m.parentOf(o.project), m.cfg.Scheduler.Forks()); err != nil {
 		return app.ForkStatus{}, err
 	}
-	if err := m.clearReserved(ctx, name); err != nil {
+	if err := m.dropImages(ctx, name); err != nil {
 		return app.ForkStatus{}, err
 	}
-	if err := m.cfg.Scheduler.AddFork(o.project, apps); err != nil {
+	err = m.admit(ctx, o.project, apps, rec, func(ctx context.Context, progress func(string)) error {
+		return m.operate(ctx, app.OperationFork, o, progress, m.create)
+	})
+	if err != nil {
 		return app.ForkStatus{}, err
 	}
-	stored := m.records.Put(name, rec)
-	m.begin(who, name, func(ctx context.Context, progress func(string)) error {
+	return m.Get(ctx, name)
+}
+
+func (m *Manager) newRecord() record {
+	return record{Password: newPassword(), KnownTo: []app.Owner{}, StoreID: m.cfg.StoreID}
+}
+
+// admit stores a new fork if it has room for its apps, and begins the job that fills it. The caller holds m.requests.
+func (m *Manager) admit(ctx context.Context, p app.Project, apps []app.App, rec record, fill jobFunc) error {
+	if err := m.clearReserved(ctx, p.Name); err != nil {
+		return err
+	}
+	if err := m.cfg.Scheduler.AddFork(p, apps); err != nil {
+		return err
+	}
+
+	stored := m.records.Put(p.Name, rec)
+	m.begin(app.PrincipalFromContext(ctx), p.Name, func(ctx context.Context, progress func(string)) error {
 		if stored != nil {
 			return stored
 		}
-		return m.operate(ctx, app.OperationFork, o, progress, m.create)
+		return fill(ctx, progress)
 	})
-	return m.Get(ctx, name)
+	return nil
 }
 
 func validate(r app.ForkRequest) error {
@@ -294,9 +308,6 @@ func (m *Manager) create(ctx context.Context, o order) error {
 	}
 	if err := m.copyReleases(ctx, o); err != nil {
 		return err
-	}
-	if rec, _ := m.records.Get(name); rec.Revival != nil {
-		return m.leaveStopped(ctx, name, *rec.Revival, apps)
 	}
 	return m.finish(ctx, o, apps, true)
 }

@@ -2,6 +2,7 @@
 //
 // The scheduler stores each fork in its project, and enforces the rules of package app/fork. Here, each fork has at most one job at
 // a time: create.go, refresh.go and remove.go have the jobs, and serve.go finishes those of earlier terms and removes expired forks.
+// kept.go and revive.go let a removed fork come back with its data.
 package forks
 
 import (
@@ -35,6 +36,7 @@ import (
 const (
 	recordKind    = "forks"
 	variablesKind = "fork-variables"
+	keptKind      = "kept-forks"
 )
 
 // Config has the parts of the leader that a Manager uses. All are required.
@@ -82,6 +84,7 @@ type record struct {
 	Starting []string `json:"starting,omitempty"`
 
 	Revival *revival `json:"revival,omitempty"`
+	Removal *removal `json:"removal,omitempty"`
 
 	Error string `json:"error,omitempty" secret:"value"` // the details of app.Fork.Error, which may quote data
 }
@@ -92,6 +95,7 @@ type Manager struct {
 	opened    time.Time
 	records   *table.Table[record]            // by fork
 	variables *table.Table[map[string]string] // by parent: the values for its forks
+	kept      *table.Table[keptFork]          // by keptFork.key
 
 	serving chan struct{} // closed by Serve, after it has set the next two fields
 	api     http.Handler
@@ -108,6 +112,9 @@ type Manager struct {
 func Open(cfg Config) (m *Manager, err error) {
 	m = &Manager{cfg: cfg, opened: time.Now(), serving: make(chan struct{}), jobs: map[string]*job{}}
 	if m.records, err = table.Open[record](cfg.Store, recordKind); err != nil {
+		return nil, err
+	}
+	if m.kept, err = table.Open[keptFork](cfg.Store, keptKind); err != nil {
 		return nil, err
 	}
 	recovery.Register(cfg.Operations, m.reportResult)

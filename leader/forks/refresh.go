@@ -179,7 +179,7 @@ func (m *Manager) save(name string) (*saved, error) {
 		return rec.Saved, nil
 	}
 
-	own := &saved{Apps: m.appsIn(name), Secrets: m.secretsIn(name)}
+	own := &saved{Apps: m.ownApps(name), Secrets: m.secretsIn(name)}
 	for _, v := range m.volumesIn(name) {
 		own.Volumes = append(own.Volumes, v.ID)
 	}
@@ -188,10 +188,11 @@ func (m *Manager) save(name string) (*saved, error) {
 
 // ownApps returns a fork's apps. After a refresh that didn't finish, only its record has them.
 func (m *Manager) ownApps(name string) []app.App {
-	if rec, _ := m.records.Get(name); rec.Saved != nil {
+	rec, _ := m.records.Get(name)
+	if rec.Saved != nil {
 		return rec.Saved.Apps
 	}
-	return m.appsIn(name)
+	return rec.Revival.reopened(m.appsIn(name))
 }
 
 // secretsIn returns the current versions of a project's secrets, including those of its services.

@@ -60,6 +60,12 @@ func (m *Manager) RemoveGenerated(ctx context.Context, parent string) (removed [
 
 // beginRemoval marks a fork, and deletes it in the background. The caller holds m.requests.
 func (m *Manager) beginRemoval(ctx context.Context, p app.Project, reason string) error {
+	if rec, _ := m.records.Get(p.Name); rec.Complete && p.Fork.Purpose == app.ForkManual {
+		if err := m.editRecord(p.Name, func(rec *record) { rec.Removal = &removal{Egress: p.Egress} }); err != nil {
+			return err
+		}
+	}
+
 	_, err := m.edit(p.Name, func(p *app.Project) {
 		p.Fork.State = app.ForkRemoving
 		p.Egress = &app.Egress{}
@@ -75,6 +81,9 @@ func (m *Manager) beginRemoval(ctx context.Context, p app.Project, reason string
 func (m *Manager) beginDeletion(name string) {
 	m.begin(app.System(), name, func(ctx context.Context, progress func(string)) error {
 		progress("Removing the apps")
+		if err := m.keep(ctx, name); err != nil {
+			return err
+		}
 		if err := m.empty(ctx, name); err != nil {
 			return err
 		}
@@ -114,7 +123,6 @@ func remains(p app.Project) app.Project {
 		return app.Project{Name: p.Name}
 	}
 	f := app.Fork{Parent: p.Fork.Parent, Purpose: app.ForkManual, State: app.ForkRemoved, ExpiresAt: time.Now().UTC()}
-	f.Source.Empty = p.Fork.Source.Empty // such a fork must not come back with the parent's secrets
 	return app.Project{Name: p.Name, Egress: &app.Egress{}, Fork: &f}
 }
 
@@ -140,22 +148,28 @@ func (m *Manager) FreeName(ctx context.Context, name string) error {
 }
 
 func (m *Manager) free(ctx context.Context, name string) error {
-	err := m.clearReserved(ctx, name)
-	if err != nil {
+	if err := m.dropImages(ctx, name); err != nil {
 		return err
 	}
-	_, err = m.cfg.Scheduler.ChangeProject(ctx, name, func(app.Project) app.Project { return app.Project{Name: name} })
+	if err := m.clearReserved(ctx, name); err != nil {
+		return err
+	}
+	_, err := m.cfg.Scheduler.ChangeProject(ctx, name, func(app.Project) app.Project { return app.Project{Name: name} })
 	return err
 }
 
 // clearReserved deletes the secrets and images that users have meant for a removed fork. The caller holds m.requests.
 func (m *Manager) clearReserved(ctx context.Context, name string) error {
-	sched := m.cfg.Scheduler
-	isInUse := len(m.volumesIn(name)) > 0 || sched.HasContainers(name) // a restored brain may not know that the name was freed
-	if isInUse || !sched.Project(name).Fork.IsRemoved() {
+	if !m.isReserved(name) {
 		return nil
 	}
 	return m.empty(app.WithPrincipal(ctx, app.System()), name)
+}
+
+// isReserved reports whether a project is only what a removed fork has left. A restored brain may not know that the name was freed.
+func (m *Manager) isReserved(name string) bool {
+	sched := m.cfg.Scheduler
+	return sched.Project(name).Fork.IsRemoved() && len(m.volumesIn(name)) == 0 && !sched.HasContainers(name)
 }
 
 // surplusNames returns the reserved names beyond the last maxReservedNames of each parent. It sorts removed.
@@ -173,10 +187,7 @@ func surplusNames(removed []app.Project) (names []string) {
 
 // empty deletes everything in a fork's project. Nothing else can be there, because the name was unused when the fork got it.
 func (m *Manager) empty(ctx context.Context, name string) error {
-	if err := m.cfg.Purge(name); err != nil { // first, or a commit could start another deploy
-		return err
-	}
-	if err := m.cfg.Deploys.CancelAll(ctx, name); err != nil {
+	if err := m.endDeploys(ctx, name); err != nil {
 		return err
 	}
 	if err := m.removeContainers(ctx, name); err != nil {
@@ -198,8 +209,19 @@ func (m *Manager) empty(ctx context.Context, name string) error {
 		errs = append(errs, m.cfg.Secrets.RemoveSecret(ctx, s.Name))
 	}
 
-	errs = append(errs, m.cfg.Databases.Purge(name), m.cfg.Deploys.Purge(name), m.cfg.Images.Purge(ctx, name))
+	errs = append(errs, m.cfg.Databases.Purge(name), m.cfg.Deploys.Purge(name))
+	if !m.keepsImages(name) {
+		errs = append(errs, m.cfg.Images.Purge(ctx, name))
+	}
 	return errors.Join(slices.DeleteFunc(errs, func(err error) bool { return errors.Is(err, app.ErrNotFound) })...)
+}
+
+// endDeploys ends the deploys of a fork for good.
+func (m *Manager) endDeploys(ctx context.Context, name string) error {
+	if err := m.cfg.Purge(name); err != nil { // first, or a commit could start another deploy
+		return err
+	}
+	return m.cfg.Deploys.CancelAll(ctx, name)
 }
 
 // isScrubbed reports whether the fork's users could read a volume. What a failed creation or refresh has copied must not be kept.

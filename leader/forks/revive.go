@@ -1,6 +1,7 @@
 package forks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,16 +13,33 @@ import (
 	"lattice/app/fork"
 )
 
-// Only the data of a removed fork is kept. To bring that back, MakePlaces creates the fork again with stopped apps, the caller puts the
-// data in, and Reopen starts the apps. They have the parent's values, where the fork may have had harmless ones, so they get no outgoing
-// connections.
+// To bring a removed fork back, MakePlaces creates it from its keptFork with stopped apps, the caller puts the data in, and Reopen starts
+// the apps. Nothing comes from the parent, whose values must not meet the fork's outgoing connections.
 
 // A revival is in the record of a fork from MakePlaces until Reopen.
 type revival struct {
-	Volumes   []app.VolumeKey `json:"volumes"` // the names that the kept data gets back
-	DeletedAt time.Time       `json:"deleted_at"`
-	Apps      []string        `json:"apps,omitempty"` // to start
+	Apps        []string `json:"apps,omitempty"`        // to start
+	Differences []string `json:"differences,omitempty"` // from the fork that was removed, as sentences
+
+	// Instances has the numbers for the Compose services, which have none meanwhile. Their stopped containers would get empty volumes.
+	Instances map[string]int `json:"instances,omitempty"`
 }
+
+// reopened returns a fork's apps as Reopen would leave them. back may be nil. It doesn't modify apps.
+func (back *revival) reopened(apps []app.App) []app.App {
+	if back == nil {
+		return apps
+	}
+
+	apps = slices.Clone(apps)
+	for i, a := range apps {
+		apps[i].Stopped = a.Stopped && !slices.Contains(back.Apps, a.Name)
+		apps[i].Instances = cmp.Or(a.Instances, back.Instances[a.Name])
+	}
+	return apps
+}
+
+const waitsForData = "its apps are stopped until its data is back: 'ltc volume kept' shows the command for that"
 
 // MakePlaces returns an error unless the projects of deleted volumes are what they were: ordinary projects, or forks of the same parents.
 // Forks that are gone are created again.
@@ -39,75 +57,134 @@ func (m *Manager) MakePlaces(ctx context.Context, deleted []app.StoredVolume) er
 			continue
 		}
 
-		back := revival{DeletedAt: v.Replaced.At}
-		for _, other := range deleted {
-			if app.ProjectOf(other.Owner()) == name {
-				back.Volumes = append(back.Volumes, other.Replaced.Volume)
-			}
-		}
-		if err := m.createAgain(ctx, p, v.Deleted, back); err != nil {
+		if err := m.createAgain(ctx, p, v); err != nil {
 			return fmt.Errorf("the data is still kept, because the fork %s can't be created again: %w", name, err)
 		}
 	}
 	return nil
 }
 
-// createAgain creates a fork in place of p, which is what the removal has left.
-func (m *Manager) createAgain(ctx context.Context, p app.Project, d *app.Deletion, back revival) error {
-	who := app.PrincipalFromContext(ctx)
-	if err := who.CheckEdit(d.ForkOf); err != nil {
+// createAgain creates the fork of a deleted volume in place of left, which is what the removal has left.
+func (m *Manager) createAgain(ctx context.Context, left app.Project, v app.StoredVolume) error {
+	who, name := app.PrincipalFromContext(ctx), left.Name
+	parent := m.cfg.Scheduler.Project(v.Deleted.ForkOf)
+	if err := who.CheckEdit(parent.Name); err != nil {
 		return err
+	}
+	if parent.Fork != nil {
+		return app.Conflict("its parent's name now belongs to a fork of %s: remove the fork %s, and free its name", parent.Fork.Parent,
+			parent.Name)
 	}
 
 	// As long as the name is reserved for the parent's forks, its editors take it from nobody.
-	if given, _ := fork.Name(who, d.ForkOf, p.Name); given != p.Name && p.Fork == nil {
+	if given, _ := fork.Name(who, parent.Name, name); given != name && left.Fork == nil {
 		return app.Forbidden("its name has been freed, and %s can't give it to a fork", who.Name)
 	}
-
-	_, hasDevFork := fork.DevFork(who, d.ForkOf, m.cfg.Scheduler.Forks())
-	r := app.ForkRequest{Name: p.Name, Source: app.ForkSource{NoData: true}}
-	r.Allow = &[]app.EgressRule{}
-	r.Dev = d.DeveloperID != "" && d.DeveloperID == who.ID && !hasDevFork
-	if hadNoSecrets := p.Fork != nil && p.Fork.Source.Empty; hadNoSecrets || len(m.appsIn(d.ForkOf)) == 0 {
-		r.Source = app.ForkSource{Empty: true}
+	if err := m.makeWay(ctx, parent.Name, name); err != nil {
+		return err
 	}
-	if _, err := m.addAs(ctx, d.ForkOf, r, &back); err != nil {
+	if err := m.beginRevival(ctx, parent, name, v.ID); err != nil {
 		return err
 	}
 
-	s, err := m.Await(ctx, p.Name, func(string) {})
+	s, err := m.Await(ctx, name, func(string) {})
 	if err == nil && s.State != app.ForkReady {
-		return errProblem(p.Name)
+		return errProblem(name)
 	}
 	return err
 }
 
-// leaveStopped ends the creation of a fork that waits for its data. What it has got in place of that data would only take the quota.
-func (m *Manager) leaveStopped(ctx context.Context, name string, back revival, apps []app.App) error {
-	for _, v := range m.volumesIn(name) {
-		if v.Removing || !slices.ContainsFunc(back.Volumes, v.Is) {
-			continue
-		}
-		if err := m.cfg.Scheduler.Volumes().RemoveVolume(ctx, v.ID); err != nil {
+// beginRevival stores the fork that a deleted volume was in, and fills it in the background.
+func (m *Manager) beginRevival(ctx context.Context, parent app.Project, name, volumeID string) error {
+	if err := m.lock(ctx); err != nil {
+		return err
+	}
+	defer m.requests.Unlock()
+
+	// Somebody who knew the former password may have left since.
+	who, now := app.PrincipalFromContext(ctx), time.Now().UTC()
+	rec := m.newRecord()
+	k, isKept := m.keptWith(volumeID)
+	if !isKept {
+		r := app.ForkRequest{Name: name, Source: app.ForkSource{Empty: true}}
+		r.Allow = &[]app.EgressRule{}
+		k.Project = newProject(parent, who, r, rec.Password, now)
+	}
+
+	p, differences := fork.Revived(k.Project, parent, m.cfg.Scheduler.Forks(), now)
+	if !isKept {
+		differences = append(differences, fmt.Sprintf("only the data of %s was kept, so it needs its apps, variables and secrets again", name))
+	}
+	if len(p.Fork.BasicAuth) > 0 {
+		p.Fork.BasicAuth = basicAuth(rec.Password)
+		differences = append(differences, fmt.Sprintf("%s has a new password for visitors: 'ltc fork show %[1]s' prints it", name))
+	}
+	if err := fork.CheckAccess(who, parent, p.Fork.Data); err != nil {
+		return err
+	}
+
+	return m.admit(ctx, p, k.Apps, rec, func(ctx context.Context, _ func(string)) error { return m.revive(ctx, p, k, differences) })
+}
+
+// revive gives the new fork p all that k has. Its apps stay stopped.
+func (m *Manager) revive(ctx context.Context, p app.Project, k keptFork, differences []string) error {
+	for _, s := range k.Secrets {
+		if err := m.cfg.Scheduler.RestoreSecret(s); err != nil {
 			return err
 		}
 	}
-
-	if _, err := m.edit(name, func(p *app.Project) { p.Fork.Notes = slices.Concat(p.Fork.Notes, []string{waitsForData}) }); err != nil {
+	apps, err := m.cfg.Databases.Revive(k.Databases, k.Apps)
+	if err != nil {
 		return err
 	}
-	back.Apps = runningNames(apps)
-	return m.editRecord(name, func(rec *record) {
+
+	back := revival{Differences: differences, Instances: map[string]int{}}
+	waiting := slices.Clone(apps)
+	for i, a := range apps {
+		if a.Compose {
+			back.Instances[a.Name] = a.Instances
+			waiting[i].Instances = 0
+		}
+	}
+	if err := m.install(ctx, p.Name, waiting); err != nil {
+		return err
+	}
+	if err := m.cfg.Deploys.Revive(ctx, p, k.Variables, k.Releases); err != nil {
+		return err
+	}
+
+	// The parent's image is no substitute, because it may have production's settings built in.
+	for _, a := range apps {
+		switch err := m.cfg.Images.CheckKept(ctx, a); {
+		case errors.Is(err, app.ErrInvalid):
+			back.Differences = append(back.Differences, a.Name+" is stopped, because its image or its files are gone: deploy it again")
+		case err != nil:
+			return err
+		case a.DesiredInstances() > 0:
+			back.Apps = append(back.Apps, a.Name)
+		}
+	}
+
+	_, err = m.edit(p.Name, func(p *app.Project) {
+		p.Fork.State = app.ForkStarting
+		p.Fork.Notes = append(withoutWaitNote(p.Fork.Notes), waitsForData)
+	})
+	if err != nil {
+		return err
+	}
+	return m.editRecord(p.Name, func(rec *record) {
 		rec.Complete = true
 		rec.Revival = &back
 	})
 }
 
-const waitsForData = "its apps are stopped until its data is back: 'ltc volume kept' shows the command for that"
+func withoutWaitNote(notes []string) []string {
+	return slices.DeleteFunc(slices.Clone(notes), func(text string) bool { return text == waitsForData })
+}
 
 // Reopen starts the forks that MakePlaces has created for some volumes, which are back. differences tells the user what to expect of them.
 func (m *Manager) Reopen(ctx context.Context, keys []app.VolumeKey) (differences string, err error) {
-	var notes []string
+	var all []string
 	for _, key := range keys {
 		name := app.ProjectOf(key.Owner())
 		rec, _ := m.records.Get(name)
@@ -115,43 +192,37 @@ func (m *Manager) Reopen(ctx context.Context, keys []app.VolumeKey) (differences
 			continue
 		}
 
-		note, err := m.reopen(ctx, name, *rec.Revival)
-		if err != nil {
+		if err := m.reopen(ctx, name, *rec.Revival); err != nil {
 			return "", err
 		}
-		notes = append(notes, note)
+		all = append(all, rec.Revival.Differences...)
 	}
-	return strings.Join(notes, "\n"), nil
+	return strings.Join(all, "; "), nil
 }
 
-func (m *Manager) reopen(ctx context.Context, name string, back revival) (note string, err error) {
-	_, err = m.edit(name, func(p *app.Project) {
-		note = revivalNote(*p)
-		isOutdated := func(text string) bool { return text == waitsForData || text == note }
-		p.Fork.Notes = append(slices.DeleteFunc(slices.Clone(p.Fork.Notes), isOutdated), note)
-		p.Fork.DataAt = back.DeletedAt
-		p.Fork.Source.NoData = false
-	})
+func (m *Manager) reopen(ctx context.Context, name string, back revival) error {
+	_, err := m.edit(name, func(p *app.Project) { p.Fork.Notes = withoutWaitNote(p.Fork.Notes) })
 	if err != nil {
-		return "", err
+		return err
+	}
+
+	for _, a := range m.appsIn(name) {
+		if a.Instances > 0 || back.Instances[a.Name] == 0 {
+			continue
+		}
+		if _, err := m.cfg.Scheduler.Scale(ctx, a.Name, back.Instances[a.Name]); err != nil {
+			return fmt.Errorf("the data is back, but %s can't get its instances: %w", a.Name, err)
+		}
 	}
 
 	if err = m.start(ctx, name, back.Apps); err != nil {
-		err = fmt.Errorf("the data is back, but the apps of %s didn't start: %w\nNote that %s", name, err, note)
+		err = fmt.Errorf("the data is back, but the apps of %s didn't start: %w", name, err)
+		for _, text := range back.Differences {
+			err = fmt.Errorf("%w\nNote that %s", err, text)
+		}
 	}
 	if ctx.Err() != nil { // the next leader goes on
-		return note, err
+		return err
 	}
-	return note, errors.Join(err, m.editRecord(name, func(rec *record) { rec.Revival = nil }))
-}
-
-// revivalNote says how the fork p, which has come back, differs from the one that was removed.
-func revivalNote(p app.Project) string {
-	has := fmt.Sprintf("has the apps, variables and secrets of a new fork of %s instead of its own", p.Fork.Parent)
-	if p.Fork.Source.Empty {
-		has = "needs its apps, variables and secrets again"
-	}
-	return fmt.Sprintf("only the data of %s was kept: the fork %s, so it came back without outgoing connections. It got a new password, "+
-		"and expires after 7 days without use. Check 'ltc env list --project %[1]s' before you change that with 'ltc fork update %[1]s'",
-		p.Name, has)
+	return errors.Join(err, m.editRecord(name, func(rec *record) { rec.Revival = nil }))
 }

@@ -118,6 +118,9 @@ func (m *Manager) sweep(ctx context.Context) {
 		}
 	}
 
+	if err := m.forgetKept(ctx); err != nil && ctx.Err() == nil {
+		m.cfg.Log.Warn("can't delete what was kept of a removed fork", "err", err)
+	}
 	for _, name := range surplusNames(m.cfg.Scheduler.RemovedForks()) {
 		if err := m.free(ctx, name); err != nil && ctx.Err() == nil {
 			m.cfg.Log.Warn("can't free the name of a removed fork", "fork", name, "err", err)
@@ -158,8 +161,11 @@ func (m *Manager) distrust(ctx context.Context, name string) error {
 	})
 }
 
+// A jobFunc is the work of a job. It tells progress what it's doing.
+type jobFunc func(ctx context.Context, progress func(string)) error
+
 // begin cancels a fork's job, and runs work for who once that has ended. The caller holds m.requests.
-func (m *Manager) begin(who app.Principal, name string, work func(ctx context.Context, progress func(string)) error) {
+func (m *Manager) begin(who app.Principal, name string, work jobFunc) {
 	ctx, cancel := context.WithCancel(app.WithPrincipal(m.term, who))
 	j := &job{cancel: cancel, done: make(chan struct{})}
 	locked := func(change func()) {

@@ -1,6 +1,7 @@
 package clustertest_test
 
 import (
+	"errors"
 	"os"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/test/clustertest"
+	"lattice/test/tier"
 )
 
 func (c *forkableShop) remove(name string) {
@@ -94,23 +96,164 @@ func testInterruptedReturn(t *testing.T, after time.Duration) {
 	c.expectRows("qa", "work")
 }
 
-func TestAForkComesBackWithoutConnections(t *testing.T) {
+func TestAForkComesBackAsItWas(t *testing.T) {
 	clustertest.Virtual(t, func(t *testing.T) {
 		c := newForkableShop(t)
-		allow := []app.EgressRule{{To: "192.0.2.7"}}
-		must(c.ChangeForkSettings(t.Context(), "shop", app.ForkSettingsChange{Allow: &allow}))(t)
-		if f := c.fork("qa"); len(f.Allow) != 1 {
-			t.Fatalf("the new fork may connect to %v", f.Allow)
+		ctx := t.Context()
+		db := addDatabasePrograms(t, c.Cluster)
+		db.create("db.shop")
+		c.fork("staging")
+		password := c.Status("db.staging").App.Env["POSTGRES_PASSWORD"]
+		c.giveOwnValues("staging")
+		before := must(c.ChangeFork(ctx, "staging", app.ForkChange{TTL: new(app.Duration(48 * time.Hour)), Allow: &mailServer}))(t)
+		c.remove("staging")
+		c.Brain.Stop()
+		c.Brain.Start()
+		time.Sleep(time.Minute)
+
+		result := bringBack(t, c.Client)
+		f := c.await("staging", app.ForkReady, "")
+		if len(f.Allow) != 1 || !f.ExpiresAt.Equal(before.ExpiresAt) || f.Public || f.Stopped || !slices.Equal(f.Notes, before.Notes) {
+			t.Errorf("it came back as %+v", f)
+		}
+		if f.Password == before.Password || !strings.Contains(result.Warning, "new password") {
+			t.Errorf("it has the password %q, and the result says %q", f.Password, result.Warning)
+		}
+		c.expectOwnValues("staging")
+		if got := db.server.Load().Getenv("POSTGRES_PASSWORD"); got != password {
+			t.Errorf("its database has the password %q, want %q", got, password)
+		}
+		db.waitReady("db.staging")
+	})
+}
+
+var mailServer = []app.EgressRule{{To: "192.0.2.7"}}
+
+// giveOwnValues changes a fork's variable, secret, setting and image.
+func (c *forkableShop) giveOwnValues(name string) {
+	t, ctx := c.t, c.t.Context()
+	must(c.ChangeVariables(ctx, name, app.VariablesChange{Set: map[string]string{"TOKEN": "token-of-" + name}, NoDeploy: true}))(t)
+	must(c.SetSecret(ctx, "key."+name, []byte("own"), false))(t)
+	must(0, c.PushImage("cluster/"+name+"/web", c.Ready.Token))(t)
+	must(0, c.update("web."+name, func(a *app.App) {
+		a.Env["MAIL"] = "test"
+		a.Image = "cluster/" + name + "/web"
+		a.Digest = ""
+	}))(t)
+	time.Sleep(time.Minute)
+}
+
+func (c *forkableShop) expectOwnValues(name string) {
+	c.t.Helper()
+	c.WaitRunning("web."+name, 1)
+	web := c.server(name)
+	variables := must(c.VariableValues(c.t.Context(), name))(c.t).Env()
+	got := []string{variables["TOKEN"], string(web.Secrets[0].Content), web.Getenv("MAIL"), c.Status(web.App).App.Image}
+	if want := []string{"token-of-" + name, "own", "test", "cluster/" + name + "/web"}; !slices.Equal(got, want) {
+		c.t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// keptForks returns how many removed forks the store has.
+func (c *forkableShop) keptForks() int {
+	s := (&victim{Cluster: c.Cluster, t: c.t}).copyOfStore()
+	defer s.Close()
+	return len(must(s.Rows("kept-forks"))(c.t))
+}
+
+func TestTheValuesOfARemovedForkAreKeptLikeItsData(t *testing.T) {
+	clustertest.Virtual(t, func(t *testing.T) {
+		c := newForkableShop(t)
+		ctx := t.Context()
+		c.fork("qa")
+		c.giveOwnValues("qa")
+		c.remove("qa")
+		id := deletedData(t, c.Client)[0].VolumeIDs[0]
+
+		bob := addUser(t, c.Cluster, "editor", "shop")
+		c.expectError(onlyError(bob.UndoRestore(ctx, id, api.VolumeUndoRequest{})), "not found")
+		c.fork("qa")
+		if variables := must(bob.VariableValues(ctx, "qa"))(t).Env(); variables["TOKEN"] != "" || c.server("qa").Getenv("MAIL") != "real" {
+			t.Errorf("a new fork of that name has %v", variables)
 		}
 		c.remove("qa")
 
-		result := bringBack(t, c.Client)
-		f := c.await("qa", app.ForkReady, "")
-		if len(f.Allow) > 0 || f.Public || f.Stopped || f.DataAt.IsZero() || !f.Source.HasData() {
-			t.Errorf("it came back as %+v", f)
+		// The new fork has taken the place of the images.
+		result := must(c.UndoRestore(ctx, id, api.VolumeUndoRequest{}))(t)
+		if a := c.Status("web.qa").App; !a.Stopped || a.Env["MAIL"] != "test" || !strings.Contains(result.Warning, "web.qa is stopped") {
+			t.Errorf("it came back as %+v, and the result says %q", a, result.Warning)
 		}
-		if !strings.Contains(result.Warning, "without outgoing connections") || !slices.Equal(f.Notes, []string{result.Warning}) {
-			t.Errorf("the result says %q, and the fork %q", result.Warning, f.Notes)
+		c.remove("qa")
+		if n := c.keptForks(); n != 2 {
+			t.Errorf("%d forks are kept, want both", n)
+		}
+
+		for _, k := range deletedData(t, c.Client) {
+			must(0, c.PurgeVolume(ctx, k.VolumeIDs[0]))(t)
+		}
+		time.Sleep(time.Minute)
+		if n := c.keptForks(); n > 0 {
+			t.Errorf("%d forks are kept without their data", n)
+		}
+	})
+}
+
+func TestTheImagesOfARemovedForkGiveWay(t *testing.T) {
+	for name, end := range map[string]func(c *forkableShop) error{
+		"to a quota": func(c *forkableShop) error {
+			return onlyError(c.ChangeProject(c.t.Context(), "shop", api.ProjectChange{Quota: &api.QuotaChange{ImageMB: new(100)}}))
+		},
+		"with its data": func(c *forkableShop) error {
+			return c.PurgeVolume(c.t.Context(), deletedData(c.t, c.Client)[0].VolumeIDs[0])
+		},
+		"with its name": func(c *forkableShop) error { return c.FreeForkName(c.t.Context(), "qa") },
+	} {
+		runVirtual(t, name, func(t *testing.T) {
+			c := newForkableShop(t)
+			hasImage := func() bool { return len(must(c.ImageTags(t.Context(), "shop", "cluster/qa/web"))(t)) > 0 }
+			c.fork("qa")
+			c.giveOwnValues("qa")
+			c.remove("qa")
+			if !hasImage() {
+				t.Fatal("the image went with the fork")
+			}
+
+			must(0, end(c))(t)
+			time.Sleep(time.Minute)
+			if hasImage() {
+				t.Error("the image is still there")
+			}
+		})
+	}
+}
+
+func TestAForkThatIsRemovedDuringARefreshKeepsItsOwnValues(t *testing.T) {
+	clustertest.Virtual(t, func(t *testing.T) {
+		c := newForkableShop(t)
+		c.fork("qa")
+		c.giveOwnValues("qa")
+		c.write("qa", "work")
+		c.enableScrub()
+		must(c.RefreshFork(t.Context(), "qa", app.ForkSource{}))(t)
+		c.Wait("it has the parent's apps and secrets", c.scrubbing.Load)
+		c.remove("qa")
+
+		bringBack(t, c.Client)
+		c.expectOwnValues("qa")
+		c.expectRows("qa", "work")
+	})
+}
+
+func TestTheKeptDataOfAForkIsListedInItsParent(t *testing.T) {
+	clustertest.Virtual(t, func(t *testing.T) {
+		c := newForkableShop(t)
+		ann := addUser(t, c.Cluster, "editor", "shop", "blog")
+		c.fork("qa")
+		c.remove("qa")
+		for project, want := range map[string]bool{"shop": true, "qa": true, "blog": false} {
+			if kept := ann.read(t, c.Cluster, "/api/v1/kept-data?project="+project); strings.Contains(kept, `"fork_of":"shop"`) != want {
+				t.Errorf("%s lists %s", project, kept)
+			}
 		}
 	})
 }
@@ -233,4 +376,31 @@ func TestARefreshKeepsTheForksData(t *testing.T) {
 		c.WaitRunning("web.qa", 1)
 		c.expectRows("qa", "work")
 	})
+}
+
+func TestAForkComesBackWithItsRelease(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	c := clustertest.NewWithCell(t)
+	ctx := t.Context()
+	w := newWorkbench(t, c, c.Client)
+	w.write("compose.yaml", `{services: {web: {image: IMAGE, environment: [KEY], volumes: ["data:/data"]}}, volumes: {data: {}}}`)
+	must(w.deploy("shop"))(t)
+	must(c.ChangeForkSettings(ctx, "shop", app.ForkSettingsChange{Set: map[string]string{"KEY": "test"}}))(t)
+	w.forkStaging()
+	must(0, c.RemoveFork(ctx, "staging"))(t)
+	if _, err := c.AwaitFork(ctx, "staging", ignoreStep); !errors.Is(err, app.ErrNotFound) {
+		t.Fatal(err)
+	}
+
+	if result := bringBack(t, c.Client); len(result.Kept) > 0 {
+		t.Errorf("it has kept the empty volumes %v", result.Kept)
+	}
+	w.expectNoChange("staging")
+	for _, d := range must(c.ChangeVariables(ctx, "staging", app.VariablesChange{Set: map[string]string{"KEY": "mine"}}))(t) {
+		expectDeploy(t, c.Client, d, app.ReleaseSucceeded, "")
+	}
+	if s := c.Status("web.staging"); s.App.Env["KEY"] != "mine" || s.RunningCount() != 1 {
+		t.Errorf("after a change of the variable, it is %+v", s)
+	}
 }

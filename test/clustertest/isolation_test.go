@@ -155,14 +155,19 @@ func (x caller) send(t *testing.T, c *clustertest.Cluster, method, path, body st
 	return resp.StatusCode, string(must(io.ReadAll(resp.Body))(t))
 }
 
-// stored returns the content of the brain's store.
-func (v *victim) stored() app.StoreState {
+// copyOfStore returns the brain's store as it is now. The caller closes it.
+func (v *victim) copyOfStore() *store.Store {
 	dir := v.t.TempDir()
 	var copied bytes.Buffer
 	must(0, v.Snapshot(v.t.Context(), &copied))(v.t)
 	must(0, os.WriteFile(filepath.Join(dir, "brain.db"), copied.Bytes(), 0o600))(v.t)
 	must(0, os.Symlink(filepath.Join(v.Brain.DataDir, "brain", store.KeyFile), filepath.Join(dir, store.KeyFile)))(v.t)
-	s := must(store.Open(filepath.Join(dir, "brain.db")))(v.t)
+	return must(store.Open(filepath.Join(dir, "brain.db")))(v.t)
+}
+
+// stored returns the content of the brain's store.
+func (v *victim) stored() app.StoreState {
+	s := v.copyOfStore()
 	defer s.Close()
 
 	// The kept data of deleted volumes has tests of its own.
