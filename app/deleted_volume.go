@@ -93,14 +93,19 @@ func DeletedWith(v VolumeStatus, all []VolumeStatus) []VolumeStatus {
 		return together
 	}
 
+	apart := func(o VolumeStatus) time.Duration { return o.Replaced.At.Sub(v.Replaced.At).Abs() }
 	for _, other := range all {
 		canReturn := other.IsDeleted() && !other.Deleted.WasKept && other.State != VolumeLost
-		if !canReturn || ProjectOf(other.Owner()) != ProjectOf(v.Owner()) {
+		if !canReturn || ProjectOf(other.Owner()) != ProjectOf(v.Owner()) || apart(other) > deletedTogetherWithin {
 			continue
 		}
-		hasSameName := func(o VolumeStatus) bool { return o.Replaced.Volume == other.Replaced.Volume }
-		if other.Replaced.At.Sub(v.Replaced.At).Abs() <= deletedTogetherWithin && !slices.ContainsFunc(together, hasSameName) {
+
+		// Of two deletions in quick succession, such as a fork's refresh and its removal, the closer one has the matching data.
+		switch i := slices.IndexFunc(together, func(o VolumeStatus) bool { return o.Replaced.Volume == other.Replaced.Volume }); {
+		case i < 0:
 			together = append(together, other)
+		case apart(other) < apart(together[i]):
+			together[i] = other
 		}
 	}
 	return together

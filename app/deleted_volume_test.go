@@ -74,13 +74,14 @@ func TestOneCommandBringsBackWhatOneHasDeleted(t *testing.T) {
 		all = append(all, app.VolumeStatus{StoredVolume: v.SoftDeleted(app.Deletion{}, deletedAt.Add(-ago))})
 	}
 	add("book", "book", "shop", 0)
+	add("earlier files", "files", "shop", 20*time.Second)
 	add("files", "files", "shop", time.Second)
 	add("namesake", "book", "shop", 2*time.Second)
 	add("earlier", "cache", "shop", time.Hour)
 	add("foreign", "posts", "blog", 0)
 
 	kept := app.KeptInVolumes(all, func(string) *app.Database { return nil })[0]
-	want := fmt.Sprintf("volume restore --undo %s %s", all[0].VolumeKey, all[1].VolumeKey)
+	want := fmt.Sprintf("volume restore --undo %s %s", all[0].VolumeKey, all[2].VolumeKey)
 	if got := strings.Join(kept.WayBack.Command, " "); got != want || !slices.Equal(kept.VolumeIDs, []string{"book", "files"}) {
 		t.Errorf("got %q for %v, want %q", got, kept.VolumeIDs, want)
 	}
