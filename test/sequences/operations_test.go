@@ -49,6 +49,7 @@ func operations() []operation {
 			possible: (*run).canFork,
 			do:       (*run).useFork,
 		},
+		{name: "revive-fork", do: (*run).reviveFork},
 		{name: "run-as", do: (*run).runAsService},
 		{name: "protect", variants: []string{"password", "allow-list"}, do: (*run).protect},
 		{name: "scale", do: (*run).scale},
