@@ -222,22 +222,27 @@ func (c *Config) Hashes(services []string) (lines []string, err error) {
 	return lines, c.envErr
 }
 
-// An OptionalEnvFile is an entry of a service's env_file that need not exist.
-type OptionalEnvFile struct {
+// A ServiceEnvFile is an entry of a service's env_file.
+type ServiceEnvFile struct {
 	Service, Path string
+	IsRequired    bool     // if it's missing on the brain, the project's variables take its place
 	Overridden    []string // the variables that the service sets by itself
 	HasDotEnv     bool     // the service also reads .env, and so gets the project's variables
 }
 
-// OptionalEnvFiles returns those of the enabled services. c must have been loaded with NoEnvResolution, and with interpolation.
-func (c *Config) OptionalEnvFiles() (all []OptionalEnvFile) {
+// ServiceEnvFiles returns those of the enabled services. c must have been loaded with NoEnvResolution, and with interpolation.
+func (c *Config) ServiceEnvFiles() (all []ServiceEnvFile) {
 	isDotEnv := func(f types.EnvFile) bool { return f.Path == filepath.Join(c.project.WorkingDir, dotEnv) }
 	for _, name := range c.project.ServiceNames() {
 		s := c.project.Services[name]
 		for _, f := range s.EnvFiles {
-			if !f.Required {
-				all = append(all, OptionalEnvFile{name, f.Path, slices.Collect(maps.Keys(s.Environment)), slices.ContainsFunc(s.EnvFiles, isDotEnv)})
-			}
+			all = append(all, ServiceEnvFile{
+				Service:    name,
+				Path:       f.Path,
+				IsRequired: bool(f.Required),
+				Overridden: slices.Collect(maps.Keys(s.Environment)),
+				HasDotEnv:  slices.ContainsFunc(s.EnvFiles, isDotEnv),
+			})
 		}
 	}
 	return all

@@ -13,8 +13,8 @@ import (
 	"lattice/apply/compose"
 )
 
-// CheckEnvFiles returns a Failure if an upload would leave out an optional env_file, and a service would go without its values. Only this
-// machine can tell that the file exists. vars are those of the project. The brain deals with .env and with required files.
+// CheckEnvFiles returns a Failure if an upload would leave out an env_file, and a service would go without its values. Only this machine
+// can tell what the file has. vars are the project's. The brain deals with .env.
 func (t *WorkTree) CheckEnvFiles(ctx context.Context, project string, vars app.ProjectVariables) error {
 	files := slices.DeleteFunc(ComposeFilesIn(t.Dir), func(path string) bool { return t.Ignores(filepath.Base(path)) })
 	if len(files) == 0 {
@@ -31,7 +31,7 @@ func (t *WorkTree) CheckEnvFiles(ctx context.Context, project string, vars app.P
 		return nil
 	}
 
-	for _, f := range config.OptionalEnvFiles() {
+	for _, f := range config.ServiceEnvFiles() {
 		name, err := filepath.Rel(t.Dir, f.Path)
 		name = filepath.ToSlash(name)
 		if err != nil || !filepath.IsLocal(name) || name == ".env" {
@@ -40,20 +40,30 @@ func (t *WorkTree) CheckEnvFiles(ctx context.Context, project string, vars app.P
 
 		arrives := func(variable string) bool {
 			_, isStored := vars.Values[variable]
-			return slices.Contains(f.Overridden, variable) || (isStored && f.HasDotEnv) || isRemembered(vars, name, variable)
+			isPassedOn := isStored && (f.HasDotEnv || f.IsRequired)
+			return isPassedOn || slices.Contains(f.Overridden, variable) || isRemembered(vars, name, variable)
 		}
 		if lost := slices.DeleteFunc(t.ignoredVariables(name), arrives); len(lost) > 0 {
-			return &apply.Failure{
-				Kind: apply.BadInput,
-				Err: fmt.Errorf("nothing was deployed, because .gitignore keeps %s out of the upload, so %s would lack its values for %s",
-					name, f.Service, strings.Join(lost, ", ")),
-				Details: []string{"If the file is only for development, name it in a compose.override.yaml that Git ignores, or add --force."},
-				Hint: fmt.Sprintf("run 'ltc env import --project %s --no-deploy %s', and end the service's env_file with "+
-					"`{path: .env, required: false}`, which passes on the project's variables", project, apply.ShellWord(name)),
-			}
+			return envFileFailure(project, name, f, lost)
 		}
 	}
 	return nil
+}
+
+// envFileFailure says that a service would lack some variables of f, which has this name in the upload.
+func envFileFailure(project, name string, f compose.ServiceEnvFile, lost []string) error {
+	hint := fmt.Sprintf("run 'ltc env import --project %s --no-deploy %s'", project, apply.ShellWord(name))
+	if !f.IsRequired && !f.HasDotEnv {
+		hint += ", and end the service's env_file with `{path: .env, required: false}`, which passes on the project's variables"
+	}
+
+	return &apply.Failure{
+		Kind: apply.BadInput,
+		Err: fmt.Errorf("nothing was deployed, because .gitignore keeps %s out of the upload, so %s would lack its values for %s",
+			name, f.Service, strings.Join(lost, ", ")),
+		Details: []string{"If the file is only for development, name it in a compose.override.yaml that Git ignores, or add --force."},
+		Hint:    hint,
+	}
 }
 
 // isRemembered reports whether a local deploy has left the value that a variable has in an env file.

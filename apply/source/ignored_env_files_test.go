@@ -8,7 +8,7 @@ import (
 	"lattice/app"
 )
 
-func TestAnIgnoredOptionalEnvFileStopsAnUpload(t *testing.T) {
+func TestAnIgnoredEnvFileStopsAnUpload(t *testing.T) {
 	stored := app.ProjectVariables{}.With(app.VariablesChange{Set: map[string]string{"A": "1"}}, app.Owner{}, time.Time{})
 	remembered := app.ProjectVariables{Remembered: map[string]app.Remembered{"shop": {Values: []app.Variable{{Name: "B", File: "live.env"}}}}}
 	optional := func(name string) string { return "{path: '" + name + "', required: false}" }
@@ -27,7 +27,8 @@ func TestAnIgnoredOptionalEnvFileStopsAnUpload(t *testing.T) {
 		{name: "overridden", attributes: live + ", environment: {A: a, B: b}"},
 		{name: "uploaded", attributes: "env_file: [" + optional("defaults.env") + "]"},
 		{name: "missing", attributes: "env_file: [" + optional("none.env") + "]"},
-		{name: "required", attributes: "env_file: live.env"},
+		{name: "required", attributes: "env_file: live.env", lacks: "A, B"},
+		{name: "required, and stored in part", attributes: "env_file: live.env", vars: stored, lacks: "B"},
 		{name: "in another profile", attributes: live + ", profiles: [tools]"},
 		{name: "only for development", attributes: "init: true", override: ", " + live},
 	} {
