@@ -289,7 +289,8 @@ func newForkRefresh(st *cmdutil.Streams) *cobra.Command {
 		Use:   "refresh FORK",
 		Short: "Replace a fork's data with its parent's",
 		Long: `Replace a fork's data with its parent's, and scrub it again. The fork keeps its own apps, variables and
-URLs, and the volumes that the parent doesn't have. Its apps are down meanwhile.`,
+URLs, and the volumes that the parent doesn't have. Its apps are down meanwhile. The replaced
+data is kept for seven days: see 'volume kept'.`,
 		Example: st.Program + " fork refresh staging\n" + st.Program + " fork refresh staging --backup latest --yes",
 		Args:    cmdutil.RangeArgs(1, 1, "a FORK"),
 	}
@@ -321,8 +322,10 @@ func newForkRemove(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "remove FORK…",
 		Short: "Remove forks with their data",
-		Long: `Remove forks with their data. The name of a removed or expired fork stays reserved for forks, so that a late
-deploy to it can't make an ordinary project with the parent's directories and connections.`,
+		Long: `Remove forks with their data. For seven days, 'volume kept' shows the command that brings one back.
+
+The name of a removed or expired fork stays reserved for forks, so that a late deploy to it can't make an
+ordinary project with the parent's directories and connections.`,
 		Example: st.Program + " fork remove staging",
 		Args:    cmdutil.RangeArgs(1, -1, "a FORK"),
 	}

@@ -134,8 +134,8 @@ export function refreshFork({ name, parent }, done) {
     action: 'Refresh',
     danger: true,
     command: `ltc fork refresh ${name}`,
-    effect: `The data of ${name} is deleted, and it gets the current data of ${parent}.`,
-    details: 'It keeps its apps and variables.',
+    effect: `The data of ${name} is replaced with the current data of ${parent}.`,
+    details: 'It keeps its apps and variables, and the replaced data is kept for seven days.',
     run: async () => {
       await call('POST', `${forkPath(name)}/refresh`, {});
       done();
