@@ -14603,6 +14603,9 @@ components:
         image:
           description: to recognize the app under another name.
           type: string
+        pattern:
+          description: the `Follow.tags` by which `image` may be newer than the file's.
+          type: string
         host_label:
           description: as in App.
           type: string
