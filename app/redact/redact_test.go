@@ -79,9 +79,9 @@ func TestSuspiciousFieldsAreMarked(t *testing.T) {
 	suspicious := regexp.MustCompile(`(?i)passw|token|secret|key|credential|auth|header|env|cert|url`)
 	harmless := []string{
 		"SecretFile.Secret", "Build.Secrets", "Fork.ReplacedSecrets", "ForkSettings.Secrets", // names of secrets
-		"Spec.SecretVersions", // keyed digests
-		"Status.URLs",         // public
-		"Spec.RemoveEnv",      // names of variables
+		"Spec.SecretVersions",            // keyed digests
+		"Status.URLs", "Project.OwnURLs", // public
+		"Spec.RemoveEnv", // names of variables
 	}
 	seen := map[reflect.Type]bool{}
 	var check func(reflect.Type)

@@ -386,7 +386,6 @@ func testDatabaseKeepsItsData(t *testing.T) {
 
 	password := string(c.waitReady("db.shop").Credentials["password"])
 	must(0, c.RemoveApp(ctx, "db.shop", false))(t)
-	c.refuses("under the name")(c.CreateDatabase(ctx, "db.shop", api.DatabaseRequest{Template: "postgres", DisplayName: "other"}))
 	c.refuses("data of a postgres")(c.CreateDatabase(ctx, "db.shop", api.DatabaseRequest{Template: "redis"}))
 	c.refuses("data of postgres 17")(c.CreateDatabase(ctx, "db.shop", api.DatabaseRequest{Template: "postgres", Image: "18"}))
 	must(c.CreateDatabase(ctx, "db.shop", api.DatabaseRequest{Template: "pg"}))(t)

@@ -278,16 +278,16 @@ func TestAnEditorBringsBackAnAdminsFork(t *testing.T) {
 	clustertest.Virtual(t, func(t *testing.T) {
 		c := newForkableShop(t)
 		ann := addUser(t, c.Cluster, "editor", "shop")
-		c.fork("qa")
-		c.write("qa", "work")
-		c.expectError(c.FreeForkName(t.Context(), "qa"), "the fork qa still exists")
+		c.fork("staging")
+		c.write("staging", "work")
+		c.expectError(c.FreeForkName(t.Context(), "staging"), "the fork staging still exists")
 		c.Create("web.blog", 0, app.Spec{})
 		c.expectError(onlyError(c.CreateFork(t.Context(), "shop", app.ForkRequest{Name: "blog"})), "'ltc project list'")
-		must(0, ann.RemoveFork(t.Context(), "qa"))(t)
-		c.expectGone("qa")
+		must(0, ann.RemoveFork(t.Context(), "staging"))(t)
+		c.expectGone("staging")
 
 		bringBack(t, ann.Client)
-		c.expectRows("qa", "work")
+		c.expectRows("staging", "work")
 	})
 }
 
