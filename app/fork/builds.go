@@ -27,8 +27,15 @@ var (
 	signingName = regexp.MustCompile(`(?i)^(DJANGO_|FLASK_|PAYLOAD_)?SECRET(_KEY(_BASE)?)?$|^(APP|(NEXT|BETTER_)?AUTH)_SECRET$|` +
 		`SESSION_(SECRET|KEY)|COOKIE|JWT`)
 
+	// keyName matches the names of credentials by whole words, because zeros in PASSENGER_APP_ENV or KEYCLOAK_REALM would spoil the image.
+	keyName = regexp.MustCompile(`((?i:PASSW(OR)?D|PASSPHRASE|PWD|SECRET|TOKEN|CREDENTIAL|DSN|(API|ACCESS|SECRET|PRIVATE)KEY)|` +
+		`(^|[_.-])(?i:PASS|KEY)|[a-z](Pass|Key))[Ss]?($|[_.\d-])`)
+
 	// innerCredential matches a password or a key in a URL, a connection string or JSON. Its last group that has matched is the value.
 	innerCredential = regexp.MustCompile(`(?i)://[^\s:/@]*:([^\s@]+)@|(?:password|pwd|secret|token|key)(?:=([^\s&;=]+)|":\s*"([^"]+))`)
+
+	// webhookPath matches a URL, whose group is all that it takes to post to a webhook.
+	webhookPath = regexp.MustCompile(`^https://[^\s/]+/(\S+)$`)
 
 	hostAfterLogin = regexp.MustCompile(`://[^\s/]*@([\w.-]+)`)
 	pathName       = regexp.MustCompile(`(?i)_(FILE|PATH|DIR)$|^(OLD)?PWD$|_APPLICATION_CREDENTIALS$`)
@@ -54,14 +61,22 @@ func (in BuildInputs) Apply(b app.Build) app.Build {
 	urls := URLsInDeploys(p, in.Own.Variables, in.Routers)
 
 	var masked, withheld []string
+	copies := in.maskForCopies(b.Args)
 	b.Args = maps.Clone(b.Args)
 	for _, name := range slices.Sorted(maps.Keys(b.Args)) {
 		value := b.Args[name]
-		if harmless := in.masked(name, value); harmless != value && in.isParents(name, value) {
-			masked = append(masked, name)
-			value = harmless
+		harmless := in.masked(name, value)
+		switch {
+		case in.isChosen(name, value) || isForBuilds(name):
+			harmless = value
+		case harmless == value || !in.isParents(name, value):
+			harmless = copies.Replace(value)
 		}
-		b.Args[name] = urls.InText(value)
+
+		if harmless != value {
+			masked = append(masked, name)
+		}
+		b.Args[name] = urls.InText(harmless)
 	}
 
 	b.Secrets = maps.Clone(b.Secrets)
@@ -76,6 +91,30 @@ func (in BuildInputs) Apply(b app.Build) app.Build {
 	return b
 }
 
+// maskForCopies masks the parent's credentials within other values, as in "Bearer KEY". args are those of the build.
+func (in BuildInputs) maskForCopies(args map[string]string) *strings.Replacer {
+	harmless := map[string]string{}
+	for _, env := range []map[string]string{in.Own.Variables.Env(), args} {
+		for name, value := range env {
+			if masked := in.masked(name, value); masked != value && len(value) >= minSecretBytes && in.isParents(name, value) {
+				harmless[value] = masked
+			}
+		}
+	}
+
+	// In this order, a value comes before those that it begins with.
+	var pairs []string
+	for _, value := range slices.Backward(slices.Sorted(maps.Keys(harmless))) {
+		pairs = append(pairs, value, harmless[value])
+	}
+	return strings.NewReplacer(pairs...)
+}
+
+// isChosen reports whether somebody has given the fork this value, or shared the parent's.
+func (in BuildInputs) isChosen(name, value string) bool {
+	return chosenValues(in.Fork, in.Own.Variables)[name] == value || slices.Contains(in.Settings.Share, name)
+}
+
 func isForBuilds(name string) bool {
 	return registryName.MatchString(name) || publicName.MatchString(name) || signingName.MatchString(name) || dataKeyName.MatchString(name)
 }
@@ -83,8 +122,7 @@ func isForBuilds(name string) bool {
 // isParents reports whether an argument has a value of the parent's that nobody has chosen for the fork. An empty fork has got none, and
 // whoever deploys to it mustn't find out whether a guess is right.
 func (in BuildInputs) isParents(name, value string) bool {
-	isChosen := chosenValues(in.Fork, in.Own.Variables)[name] == value || slices.Contains(in.Settings.Share, name)
-	if isChosen || in.Fork.Fork.Source.Empty {
+	if in.isChosen(name, value) || in.Fork.Fork.Source.Empty {
 		return false
 	}
 
@@ -111,6 +149,10 @@ func (in BuildInputs) masked(name, value string) string {
 		return value
 	}
 
+	if hook := webhookPath.FindStringSubmatch(value); hook != nil && strings.Contains(strings.ToUpper(name), "HOOK") {
+		return strings.TrimSuffix(value, hook[1]) + zeroed(hook[1])
+	}
+
 	own := []byte(value)
 	for _, at := range innerCredential.FindAllStringSubmatchIndex(value, -1) {
 		for group := range slices.Chunk(at[2:], 2) {
@@ -121,7 +163,7 @@ func (in BuildInputs) masked(name, value string) string {
 	}
 
 	isAddress := strings.Contains(value, "://") || pathName.MatchString(name)
-	isKey := secretName.MatchString(name) && !identifierName.MatchString(name) && len(value) >= minSecretBytes
+	isKey := keyName.MatchString(name) && !identifierName.MatchString(name) && len(value) >= minSecretBytes
 	if isKey && !isAddress && string(own) == value {
 		return zeroed(value)
 	}

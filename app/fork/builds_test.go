@@ -30,6 +30,9 @@ func TestBuildsGetNoCredentialsOfProduction(t *testing.T) {
 		"DB_PASSWORD=long-enough":                                  "0000-000000",
 		"STRIPE_KEY=sk_live_abc123":                                "sk_live_000000",
 		"AWS_SECRET_ACCESS_KEY=abc/defKey=":                        "000/000000=",
+		"PGPASSWORD=abcdefgh":                                      "00000000",
+		"stripeKey=abcdefgh":                                       "00000000",
+		"SLACK_WEBHOOK_URL=https://hooks.example.net/T1/abc":       "https://hooks.example.net/00/000",
 		"NEXT_PUBLIC_API=https://shop.com/api":                     "http://shop-com-staging.apps.test/api",
 
 		"DATABASE_URL=postgres://shop:pw1@db:5432/shop": "",
@@ -42,6 +45,10 @@ func TestBuildsGetNoCredentialsOfProduction(t *testing.T) {
 		"RAILS_MASTER_KEY=abcdefgh":                     "",
 		"KEYCLOAK_URL=https://login.example.net":        "",
 		"TLS_KEY_FILE=/run/secrets/key":                 "",
+		"KEYCLOAK_REALM=customers":                      "",
+		"PASSENGER_APP_ENV=production":                  "",
+		"TOKENIZER_MODEL=bert-base-uncased":             "",
+		"MONKEY_MODE=full-speed":                        "",
 		"MAX_TOKENS=4096":                               "",
 		"NODE_ENV=production":                           "",
 	} {
@@ -56,6 +63,22 @@ func TestBuildsGetNoCredentialsOfProduction(t *testing.T) {
 		if b.Args[name] != want || env[name] != value || (len(b.Notes) > 0) != isMasked {
 			t.Errorf("%s: got %s and the notes %q, want %s", variable, b.Args[name], b.Notes, want)
 		}
+	}
+}
+
+func TestBuildsGetNoCopiesOfCredentials(t *testing.T) {
+	in := buildInputsWith(map[string]string{"STRIPE_KEY": "sk_live_abc123", "API_KEY": "abcdefgh", "SHARED_KEY": "ijklmnop"})
+	in.Own.Variables.Values = map[string]app.Variable{"API_KEY": {Name: "API_KEY", Value: "abcdefgh"}}
+	in.Settings.Share = []string{"SHARED_KEY"}
+
+	got := in.Apply(app.Build{Args: map[string]string{
+		"STRIPE_KEY": "sk_live_abc123", "SHARED_KEY": "ijklmnop", "A": "Bearer sk_live_abc123", "B": "-H abcdefgh", "C": "Bearer ijklmnop",
+	}}).Args
+	want := map[string]string{
+		"STRIPE_KEY": "sk_live_000000", "SHARED_KEY": "ijklmnop", "A": "Bearer sk_live_000000", "B": "-H 00000000", "C": "Bearer ijklmnop",
+	}
+	if !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
 
