@@ -97,7 +97,7 @@ func checkNoOtherMigration(dir string) error {
 		file, _ := ReadFile(nil, filepath.Join(dir, s.file)) // as in warnOfIgnoredSettings
 		if s.decode(file.Content, &value) == nil && isFilled(settingAt(value, s.key)) {
 			return app.Invalid("nothing was deployed, because %s in %s wouldn't run: "+
-				"make it the release process of a Procfile, beside web, or remove it", s.key, s.file)
+				"make it the release process of a Procfile, or remove it", s.key, s.file)
 		}
 	}
 	return nil

@@ -52,6 +52,10 @@ func ReadProcesses(from Buildable, have app.ProjectVariables) (Processes, error)
 		found.Warnings = append(found.Warnings, "the Procfile is ignored, as on Heroku, because heroku.yml has build.docker")
 	}
 
+	// A release process alone would be a deploy without an app.
+	if len(found.Commands) == 1 && found.Commands[ReleaseProcess] != "" {
+		found.Commands[WebProcess] = ""
+	}
 	if found.Commands[ReleaseProcess] == "" {
 		if err := checkNoOtherMigration(from.Dir); err != nil {
 			return Processes{}, err

@@ -70,7 +70,8 @@ func TestMigrationsOfOtherPlatformsAreNotSkipped(t *testing.T) {
 			t.Errorf("%s: got %v, want a refusal", name, err)
 		}
 
-		if p := readProcessesIn(t, map[string]string{name: text, "Procfile": "release: migrate"}); p.Commands[ReleaseProcess] != "migrate" {
+		p := readProcessesIn(t, map[string]string{name: text, "Procfile": "release: migrate"})
+		if fmt.Sprint(p.Commands) != "map[release:migrate web:]" {
 			t.Errorf("%s with the Procfile that the error advises: got %+v", name, p)
 		}
 	}

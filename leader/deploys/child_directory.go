@@ -204,7 +204,12 @@ func (c *child) warnOfProcfile(p source.ProcfileApp, file string) error {
 		return nil
 	}
 
+	// The file takes the app's place, so it needs a web service even if the Procfile has none.
 	p.WasSingle = true
+	p.Processes = maps.Clone(p.Processes)
+	if _, hasWeb := p.Processes[source.WebProcess]; !hasWeb {
+		p.Processes[source.WebProcess] = ""
+	}
 	content, err := c.composeFileForUser(p)
 	if err != nil {
 		return err

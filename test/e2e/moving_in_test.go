@@ -164,15 +164,15 @@ func TestPrintedComposeFiles(t *testing.T) {
 		httpd      = "/bin/busybox httpd -f -h /www -p $PORT"
 		dockerfile = "FROM cluster/box:1\nCOPY . /www\nSTOPSIGNAL SIGKILL\nCMD " + httpd
 	)
-	for name, c := range map[string]struct{ web, script, host string }{
-		"failing": {"missing", `! ltc deploy 2>../out; sed '1,/own command:$/d' ../out >compose.yaml`, "web-failing"},
-		"single": {httpd, `mv Procfile ..; ltc deploy; mv ../Procfile .; ltc deploy >../out 2>&1
+	for name, c := range map[string]struct{ process, script, host string }{
+		"failing": {"web: missing", `! ltc deploy 2>../out; sed '1,/own command:$/d' ../out >compose.yaml`, "web-failing"},
+		"single": {"web: " + httpd, `mv Procfile ..; ltc deploy; mv ../Procfile .; ltc deploy >../out 2>&1
 			sed '1,/^To use them/d; /^Using/,$d' ../out >compose.yaml`, "single"},
-		"migrating": {httpd + "\nrelease: /bin/busybox true", `mv Procfile ..; ltc deploy; mv ../Procfile .
+		"migrating": {"release: /bin/busybox true", `mv Procfile ..; ltc deploy; mv ../Procfile .
 			if ltc deploy >../out 2>&1; then exit 1; fi
 			sed '1,/^To use the Procfile/d; /nothing was deployed/,$d' ../out >compose.yaml`, "migrating"},
 	} {
-		procfile := "web: " + c.web + "\nworker: /bin/busybox sleep 9999\n"
+		procfile := c.process + "\nworker: /bin/busybox sleep 9999\n"
 		dir := h.folder(name, map[string]string{"Dockerfile": dockerfile, "Procfile": procfile, "index.html": name})
 		h.script(dir, c.script+"; ltc deploy")
 		eventually(t, long, name+" answers", func() string {
