@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"lattice/app"
+	"lattice/app/vcap"
 	"lattice/apply"
 )
 
@@ -47,9 +48,12 @@ func (v loadedVariables) overridden() []string {
 	}
 
 	names := slices.Clone(v.use.Shadowed)
-	for _, hidden := range v.hidden {
-		if slices.Contains(namesOf(v.use.Taken), hidden.variable) {
-			names = append(names, hidden.variable)
+	for _, taken := range v.use.Taken {
+		isInterpolated := taken.File == "" || taken.File == ".env"
+		isOfDatabase := len(vcap.Referenced(v.stored.Provided[taken.Name])) > 0 && len(vcap.Referenced(taken.Value)) == 0
+		hidesBinding := slices.ContainsFunc(v.hidden, func(h hiddenBinding) bool { return h.variable == taken.Name })
+		if hidesBinding || (isInterpolated && isOfDatabase) {
+			names = append(names, taken.Name)
 		}
 	}
 	return apply.SortedSet(names)

@@ -1,9 +1,12 @@
 package source
 
 import (
+	"fmt"
 	"testing"
+	"time"
 
 	"lattice/app"
+	"lattice/app/vcap"
 )
 
 func TestWhichUpdatesTakeAValue(t *testing.T) {
@@ -33,6 +36,28 @@ func TestWhichUpdatesTakeAValue(t *testing.T) {
 	} {
 		if got := c.update.takes("KEY", c.effects); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestWhichLocalValuesOverrideTheClusters(t *testing.T) {
+	vars := app.ProjectVariables{}.With(app.VariablesChange{Set: map[string]string{"KEY": "live"}}, app.Owner{}, time.Time{})
+	vars.Provided = vcap.References("DATABASE_URL")
+
+	for dotEnv, want := range map[string]string{
+		"KEY=test":                       "[KEY]",
+		"KEY=live\nOTHER=1":              "[]",
+		"DATABASE_URL=postgres://dev/db": "[DATABASE_URL]",
+		"DATABASE_URL_PASSWORD=dev":      "[DATABASE_URL_PASSWORD]",
+	} {
+		dir := writeFiles(t, map[string]string{".env": dotEnv, "compose.yaml": `{name: shop, services: {web: {image: x,
+			environment: {A: "${KEY}${OTHER:-}", SPRING_URL: "${DATABASE_URL}", PGPASSWORD: "${DATABASE_URL_PASSWORD}"}}}}`})
+		f, err := Load(t.Context(), Source{Dir: dir, Variables: FixedVariables(vars)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := fmt.Sprint(f.variables[0].overridden()); got != want {
+			t.Errorf("%q overrides %s, want %s", dotEnv, got, want)
 		}
 	}
 }
