@@ -95,7 +95,7 @@ Only admins can change a plan that an admin has set, or delete its backups.` + v
 			a, _ := appWithData(cmd.Context(), c, st.FullName(name))
 			if p.Cron != "" && slices.ContainsFunc(doctor.WrittenDirectories(a), app.Volume.IsGranted) {
 				return app.Invalid("no plan was set, because it would leave out the directories that %s mounts: "+
-					"use --project %s instead of the app's name, or name a single volume, as in %[1]s/VOLUME", a.Name, app.ProjectOf(a.Name))
+					"use --project %s instead of the app's name, or a volume's name from 'ltc volume list'", a.Name, app.ProjectOf(a.Name))
 			}
 		}
 
