@@ -19,7 +19,8 @@ func checkOwnPorts(a, have app.App, state apply.State) error {
 		user := ownPorts(state, r.Protocol)[r.ExternalPort]
 		isSingle := r.Protocol == app.TCP && r.Size() == 1 && !r.PerInstance
 		if user != "" && isSingle && !IsRouterPort(state, r) && !slices.Contains(have.Ports, r.Port) {
-			return fmt.Errorf("%s can't publish port %d, because %s uses it: choose another port in the file", a.Name, r.ExternalPort, user)
+			return fmt.Errorf("%s can't publish port %d, because %s uses it: choose another port in the file, "+
+				"or go without it by adding --skip-unsupported to 'ltc compose up' or 'ltc apply'", a.Name, r.ExternalPort, user)
 		}
 	}
 	return nil

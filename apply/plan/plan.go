@@ -279,7 +279,7 @@ func (d *Deployment) resolve(spec manifest.Spec, have app.App, state apply.State
 		return merge.DeployImage(spec.App.Image, env, have), nil
 	}
 
-	if err := checkOwnPorts(spec.App, have, state); err != nil {
+	if err := checkOwnPorts(spec.App, have, state); err != nil && !d.Files.Source.SkipUnsupported {
 		return app.App{}, err
 	}
 	if err := d.Files.CheckExternalVolumes(spec.App, have, state); err != nil {

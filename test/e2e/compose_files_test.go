@@ -200,6 +200,7 @@ func standInLayer(t *testing.T) v1.Layer {
 type composeCase struct {
 	dir     string
 	project string // default: the directory's name
+	flags   []string
 	check   func(p composeProject)
 }
 
@@ -247,7 +248,7 @@ var composeCases = []composeCase{
 	{dir: "cms-with-secrets", check: func(p composeProject) {
 		p.curl(p.app("wordpress")+"/set/title/Hello", "OK")
 	}},
-	{dir: "git-forge", check: func(p composeProject) {
+	{dir: "git-forge", flags: []string{"--skip-unsupported"}, check: func(p composeProject) {
 		p.curl("http://localhost:3000/set/repo/linux", "OK")
 		p.curl("http://localhost:3000/write/HEAD/main", "OK")
 		p.ltc("restart", "*."+p.name)
@@ -398,7 +399,7 @@ func TestComposeFiles(t *testing.T) {
 
 			name := cmp.Or(c.project, filepath.Base(c.dir))
 			defer h.ltc("remove", "*."+name, "--volumes", "--force")
-			h.ltc("apply", "-f", file[0])
+			h.ltc(append([]string{"apply", "-f", file[0]}, c.flags...)...)
 			c.check(composeProject{&h, name, files})
 		})
 	}

@@ -18,19 +18,20 @@ import (
 	"lattice/test/tier"
 )
 
-// guestbookOnDirectory is a Compose file that knows nothing of Lattice. It takes the project's name and the database's directory.
+// guestbookOnDirectory takes the project's name and the database's directory. The site names its route, because it has a database's image.
 const guestbookOnDirectory = `name: %s
 services:
   site:
     image: cluster/postgres:1
     command: guestbook
     ports: ["80"]
+    x-lattice: {routes: [site-%[1]s]}
     links: ["database:db"]
   database:
     image: cluster/postgres:1 # of the server
     restart: always
     environment: {TZ: UTC}
-    volumes: ["%s:/var/lib/postgresql/data"]
+    volumes: ["%[2]s:/var/lib/postgresql/data"]
 `
 
 // A busyGuestbook is a project to which a visitor keeps adding rows.

@@ -189,7 +189,7 @@ func (h *host) runLocalCommands(dir string) {
 	}
 
 	out = h.script(dir, "ltc update web.dev-ann-shop -e PAGER=evil >/dev/null 2>&1; ltc dev -- echo has run || true; ltc dev --yes -- true")
-	if !strings.Contains(out, "their code: PAGER\n") || strings.Contains(out, "has run") {
+	if !strings.Contains(out, "their code: PAGER, in the cluster at") || strings.Contains(out, "has run") {
 		h.t.Errorf("with a new variable:\n%s", out)
 	}
 

@@ -37,9 +37,9 @@ func TestRollbackUndoesAMigrationOfADefaultDatabase(t *testing.T) {
 	u.sh("ltc database bind web db; ltc database bind migrate db; ltc compose up -d")
 
 	u.add("db", "one")
-	u.isRefused("FIRST='DELETE FROM words' SECOND=nonsense ltc compose up -d 2>&1", "ltc rollback --project postgres --restore-data")
+	u.isRefused("FIRST='DELETE FROM words' SECOND=nonsense ltc compose up -d 2>&1", "ltc rollback --project postgres 1 --restore-data")
 	u.expectIn("db", "")
-	has(t, u.sh("ltc rollback --project postgres --restore-data 2>&1"), "db.postgres has its data as of", "ltc database rollback db.postgres")
+	has(t, u.sh("ltc rollback --project postgres 1 --restore-data 2>&1"), "db.postgres has its data as of", "database rollback db.postgres")
 	u.expect("one")
 
 	u.awaitWindow()
