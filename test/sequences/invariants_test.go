@@ -132,7 +132,7 @@ func (r *run) settle() error {
 	var unrest string
 	since := time.Now()
 	err := r.await("the project is at rest", func() bool {
-		failure = r.intervene()
+		failure = errors.Join(r.unpauseAgain(), r.intervene())
 		if failure != nil {
 			return true
 		}
@@ -153,6 +153,7 @@ func (r *run) settle() error {
 		default:
 			r.witness.confirm(reports)
 			r.crashed.Store(false)
+			r.paused = nil
 		}
 
 		return unrest == ""

@@ -26,8 +26,17 @@ func (r *run) pause(string) error {
 		return err
 	}
 
+	r.paused = &service
 	r.leave(true, func() error { return r.unpause(service) })
 	return nil
+}
+
+// unpauseAgain ends a pause that unpause has missed, because a new leader hadn't heard of it yet.
+func (r *run) unpauseAgain() error {
+	if r.paused == nil {
+		return nil
+	}
+	return r.unpause(*r.paused)
 }
 
 // unpause lets a service continue, unless a step has already stopped or replaced its containers.

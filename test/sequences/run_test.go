@@ -40,6 +40,7 @@ type run struct {
 	backups     []app.VolumeBackup // from the last backup
 	backedUp    ledger             // the records that those backups have at least
 	snapshots   map[string]ledger  // the same for the snapshots of updates, by name
+	paused      *source            // the service that the user has paused, until the project is at rest again
 	crashed     atomic.Bool        // an instance may be waiting for its restart because the test made it crash
 
 	databaseRecords int // 0: the project has no database
