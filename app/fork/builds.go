@@ -37,6 +37,9 @@ var (
 	// webhookPath matches a URL, whose group is all that it takes to post to a webhook.
 	webhookPath = regexp.MustCompile(`^https://[^\s/]+/(\S+)$`)
 
+	// webhookToken matches the URL of a webhook whose variable has any name.
+	webhookToken = regexp.MustCompile(`(?i)hook.*/[\w-]{20,}$`)
+
 	hostAfterLogin = regexp.MustCompile(`://[^\s/]*@([\w.-]+)`)
 	pathName       = regexp.MustCompile(`(?i)_(FILE|PATH|DIR)$|^(OLD)?PWD$|_APPLICATION_CREDENTIALS$`)
 	keyPrefix      = regexp.MustCompile(`^[a-z]{2,6}_(live_|test_)?`) // libraries check it
@@ -94,7 +97,7 @@ func (in BuildInputs) Apply(b app.Build) app.Build {
 // maskForCopies masks the parent's credentials within other values, as in "Bearer KEY". args are those of the build.
 func (in BuildInputs) maskForCopies(args map[string]string) *strings.Replacer {
 	harmless := map[string]string{}
-	for _, env := range []map[string]string{in.Own.Variables.Env(), args} {
+	for _, env := range []map[string]string{in.Parent.Variables.Env(), in.Own.Variables.Env(), args} {
 		for name, value := range env {
 			if masked := in.masked(name, value); masked != value && len(value) >= minSecretBytes && in.isParents(name, value) {
 				harmless[value] = masked
@@ -149,7 +152,8 @@ func (in BuildInputs) masked(name, value string) string {
 		return value
 	}
 
-	if hook := webhookPath.FindStringSubmatch(value); hook != nil && strings.Contains(strings.ToUpper(name), "HOOK") {
+	isWebhook := strings.Contains(strings.ToUpper(name), "HOOK") || webhookToken.MatchString(value)
+	if hook := webhookPath.FindStringSubmatch(value); hook != nil && isWebhook {
 		return strings.TrimSuffix(value, hook[1]) + zeroed(hook[1])
 	}
 

@@ -33,6 +33,7 @@ func TestBuildsGetNoCredentialsOfProduction(t *testing.T) {
 		"PGPASSWORD=abcdefgh":                                      "00000000",
 		"stripeKey=abcdefgh":                                       "00000000",
 		"SLACK_WEBHOOK_URL=https://hooks.example.net/T1/abc":       "https://hooks.example.net/00/000",
+		"NOTIFY=https://example.net/hooks/abcdefghijklmnopqrst":    "https://example.net/00000/00000000000000000000",
 		"NEXT_PUBLIC_API=https://shop.com/api":                     "http://shop-com-staging.apps.test/api",
 
 		"DATABASE_URL=postgres://shop:pw1@db:5432/shop": "",
@@ -78,6 +79,17 @@ func TestBuildsGetNoCopiesOfCredentials(t *testing.T) {
 		"STRIPE_KEY": "sk_live_000000", "SHARED_KEY": "ijklmnop", "A": "Bearer sk_live_000000", "B": "-H 00000000", "C": "Bearer ijklmnop",
 	}
 	if !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestATestKeyDoesNotUnmaskProductions(t *testing.T) {
+	in := buildInputsWith(nil)
+	in.Parent.Variables.Values = map[string]app.Variable{"API_KEY": {Name: "API_KEY", Value: "livelive"}}
+	in.Own.Variables.Values = map[string]app.Variable{"API_KEY": {Name: "API_KEY", Value: "testtest", OfFork: true}}
+
+	got := in.Apply(app.Build{Args: map[string]string{"API_KEY": "testtest", "HEADER": "Bearer livelive"}}).Args
+	if want := map[string]string{"API_KEY": "testtest", "HEADER": "Bearer 00000000"}; !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
