@@ -41,23 +41,10 @@ func VariablesInUse(s *app.ReleaseSource, apps []app.App, vars app.ProjectVariab
 	return apply.SortedSet(used)
 }
 
-var (
-	// plainValue matches a short word or number, which its user can type again.
-	plainValue = lazy.Regexp(`^(?:[A-Za-z]{0,12}|\d{1,6}(?:\.\d+)?[A-Za-z]{0,3})$`)
+// plainName matches the names of settings for an app's output and its tuning. Any other variable may be a protection.
+var plainName = lazy.Regexp(`(?i)(?:^|_)(?:LOG|LOG(?:GING)?_?(?:LEVEL|FORMAT)|VERBOS(?:E|ITY)|COLOU?R|WORKERS|THREADS|CONCURRENCY)$`)
 
-	// switchValue matches what turns something on or off. That may be a protection, whatever the variable is called.
-	switchValue = lazy.Regexp(`(?i)^(?:true|false|yes|no|on|off|enabled?|disabled?|[01])$`)
-
-	// vitalName matches the names of variables that protect an app, or choose its data or its environment, whatever their values.
-	vitalName = lazy.Regexp(`(?i)PASS|PWD|SECRET|TOKEN|KEY|SALT|CREDENTIAL|AUTH|SECURE|CRYPT|SSL|TLS|` +
-		`DATA|SQL|POSTGRES|^PG|MARIA|MONGO|REDIS|STOR|BUCKET|DISK|HOST|USER|DRIVER|ENGINE|BACKEND|CONNECTION|ENVIRONMENT|` +
-		`(?:^|_)(?:DB|DSN|URL|URI|DIR|PATH|FILE|PIN|ENV|MODE|STAGE|PROFILES?)(?:_|$)`)
-)
-
-func isPlainSetting(v app.Variable) bool {
-	isPlain := plainValue().MatchString(v.Value) && !switchValue().MatchString(v.Value)
-	return v.Value == "" || (isPlain && !vitalName().MatchString(v.Name))
-}
+func isPlainSetting(v app.Variable) bool { return v.Value == "" || plainName().MatchString(v.Name) }
 
 // lacksDefault reports whether the files of a source use a variable without a default.
 func lacksDefault(s *app.ReleaseSource, name string) bool {
