@@ -25,8 +25,8 @@ func TestAForkHasTheKeysThatRedisOnlyHadInMemory(t *testing.T) {
 			}
 			return 0
 		})
-		c.fork("qa")
-		server, _ := c.servers.Load("cache.qa")
+		c.fork("review")
+		server, _ := c.servers.Load("cache.review")
 		if keys, _ := os.ReadFile(rowsIn(server.(*clustertest.Process), "/data")); string(keys) != "newest" {
 			t.Errorf("the fork has the keys %q", keys)
 		}
