@@ -37,4 +37,7 @@ func TestLocalValuesOnlyReplaceTheProjectsOnRequest(t *testing.T) {
 	u.says(in+"LEVEL=3 ltc compose up -d --force", "exit 0")
 	u.says(in+"LEVEL=3 ltc compose up -d", "overrides the project's value of LEVEL", "exit 0")
 	expect("MODE", "x3")
+
+	t.Log("advice keeps the project that the user has named")
+	u.says(in+"mkdir shop; cp compose.yaml .env shop; ltc deploy shop --project shop", "deploy --name shop --project shop'")
 }

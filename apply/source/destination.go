@@ -89,7 +89,7 @@ func (d Deployed) Choose(c Candidate, suggested Destination) (Destination, error
 		Kind: apply.BadInput,
 		Err: fmt.Errorf("the project %s was deployed as %s, but this directory is called %s",
 			project, strings.Join(sets, " and "), suggested.Name),
-		Hint: fmt.Sprintf("add --name %s to replace that, or --name %s to deploy the directory beside it", sets[0], suggested.Name),
+		Hint: fmt.Sprintf("add --name %s to replace that, or --name %s to deploy the directory beside it", oneOf(sets), suggested.Name),
 	}
 }
 
@@ -112,7 +112,15 @@ func (d Deployed) ChooseFor(r app.Repository) (string, error) {
 		return r.Project, nil
 	}
 	return "", app.Conflict("the project %s was deployed as %s: add --set %s to 'ltc apply --git URL' to replace that, "+
-		"or --set %[1]s to deploy the repository beside it", r.Project, strings.Join(sets, " and "), sets[0])
+		"or --set %[1]s to deploy the repository beside it", r.Project, strings.Join(sets, " and "), oneOf(sets))
+}
+
+// oneOf returns the set for advice to name. Among several, a guess could replace another app, so the user has to choose.
+func oneOf(sets []string) string {
+	if len(sets) == 1 {
+		return sets[0]
+	}
+	return "NAME"
 }
 
 // CheckNotBehind returns a Failure if a directory lacks the commit that runs at a destination. Forks are for trying any commit.

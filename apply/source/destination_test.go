@@ -93,6 +93,7 @@ func TestChooseTheSetOfARepository(t *testing.T) {
 		{"another repository", "shop", "api", "", []string{"shop/web"}, asks},
 		{"another part of the repository", "shop", "web", "api", []string{"shop/web"}, asks},
 		{"the default project", "default", "api", "", []string{"default/web"}, "default"},
+		{"neither of two", "shop", "api", "", []string{"shop/web", "shop/worker"}, ""},
 	} {
 		r := app.Repository{Project: tt.project, URL: "https://example.com/team/" + tt.repository, Path: tt.path}
 		got, err := deployedAs(app.TriggerPush, tt.sets...).ChooseFor(r)
@@ -124,6 +125,14 @@ func TestOnlyRunningCodeRefusesAnOlderCheckout(t *testing.T) {
 	} {
 		if err := tt.cluster.CheckNotBehind(older, Destination{Name: "shop"}); (err != nil) != tt.isRefused {
 			t.Errorf("%s: got %v, want a refusal: %t", name, err, tt.isRefused)
+		}
+	}
+}
+
+func TestAdviceToRebuildNamesTheProject(t *testing.T) {
+	for _, trigger := range []app.ReleaseTrigger{app.TriggerPush, app.TriggerUp, app.TriggerApply, app.TriggerGit, app.TriggerFork} {
+		if _, advice, _ := strings.Cut(NotRebuilt("web.staging", trigger), "to rebuild it"); !strings.Contains(advice, " staging") {
+			t.Errorf("%s: %q could deploy another project", trigger, advice)
 		}
 	}
 }

@@ -133,18 +133,20 @@ func (d *Files) addStoredSpecs(specs []manifest.Spec, dir string) error {
 	return nil
 }
 
-// NotRebuilt says how new values reach the build of an app. trigger is how its source came to the brain.
+// NotRebuilt says how new values reach the build of an app. trigger is how its source came to the brain. The commands name the
+// project, because in the directory of a fork's parent they would deploy production.
 func NotRebuilt(name string, trigger app.ReleaseTrigger) string {
-	how := "deploy its files again"
+	project := app.ProjectOf(name)
+	how := "deploy its files to the project " + project + " again"
 	switch trigger {
 	case app.TriggerGit:
-		how = fmt.Sprintf("run 'ltc repository sync %s --force'", app.ProjectOf(name))
+		how = fmt.Sprintf("run 'ltc repository sync %s --force'", project)
 	case app.TriggerPush:
-		how = "run 'ltc deploy', or 'git commit --allow-empty -m Rebuild' and push"
+		how = fmt.Sprintf("run 'ltc deploy --project %s', or 'git commit --allow-empty -m Rebuild' and push", project)
 	case app.TriggerUp:
-		how = "run 'ltc compose up -d --build' in the project's directory, with your usual options"
+		how = fmt.Sprintf("run '%s up -d --build' in the project's directory, with your usual options", apply.ComposeCommand(project))
 	case app.TriggerApply:
-		how = "run 'ltc apply' in the project's directory, with your usual options"
+		how = fmt.Sprintf("run 'ltc apply --project %s' in the project's directory, with your usual options", project)
 	}
 	return name + " keeps its image, which was built with other values: to rebuild it, " + how
 }

@@ -290,10 +290,16 @@ func (d *deployCmd) confirmName(apps []app.Status, dir, name, project string) er
 	if len(replaced) == 0 || (d.st.CanPrompt() && d.st.Confirm("D"+problem[1:]+". Continue?")) {
 		return nil
 	}
+
+	// Without its project, the command could go to production instead of a fork.
+	options := "--name " + name
+	if project != "" {
+		options += " --project " + project
+	}
 	return &cmdutil.Failure{
 		Code: cmdutil.ExitCommand,
 		Err:  errors.New(problem),
-		Hint: fmt.Sprintf("run '%s deploy --name %s' to go ahead, or choose another name", d.st.Program, name),
+		Hint: fmt.Sprintf("run '%s deploy %s' to go ahead, or choose another name", d.st.Program, options),
 	}
 }
 

@@ -157,7 +157,8 @@ func awaitBinding(ctx context.Context, st *cmdutil.Streams, c *client.Client, na
 		st.Success(name, "%s", cmp.Or(text, name+" is changing."))
 		apps, _ := c.Apps(ctx) // the binding has been changed anyway
 		if others := source.ProcessesBehind(now.App, apps); len(others) > 0 {
-			st.Info("note: this change only reaches %s with the next deploy: run '%s deploy', or push again", strings.Join(others, ", "), st.Program)
+			st.Info("note: this change only reaches %s with the next deploy: run '%s deploy --project %s', or push again",
+				strings.Join(others, ", "), st.Program, app.ProjectOf(now.App.Name))
 		}
 		return nil
 	})
