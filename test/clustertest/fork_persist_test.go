@@ -25,8 +25,8 @@ func TestAForkHasTheKeysThatRedisOnlyHadInMemory(t *testing.T) {
 			}
 			return 0
 		})
-		c.fork("review")
-		server, _ := c.servers.Load("cache.review")
+		c.fork("pilot")
+		server, _ := c.servers.Load("cache.pilot")
 		if keys, _ := os.ReadFile(rowsIn(server.(*clustertest.Process), "/data")); string(keys) != "newest" {
 			t.Errorf("the fork has the keys %q", keys)
 		}

@@ -20,15 +20,15 @@ func (c *forkableShop) remove(name string) {
 	c.expectGone(name)
 }
 
-// newRemovedForkAtTheQuota returns a shop with two volumes and a quota of four, whose fork review had the rows "work" when it was removed.
+// newRemovedForkAtTheQuota returns a shop with two volumes and a quota of four, whose fork pilot had the rows "work" when it was removed.
 func newRemovedForkAtTheQuota(t *testing.T, second app.Volume) *forkableShop {
 	c := newForkableShop(t)
 	must(0, c.update("web.shop", func(a *app.App) { a.Volumes = append(a.Volumes, second) }))(t)
 	time.Sleep(time.Minute)
 	must(c.ChangeProject(t.Context(), "shop", api.ProjectChange{Quota: &api.QuotaChange{Volumes: new(4)}}))(t)
-	c.fork("review")
-	c.write("review", "work")
-	c.remove("review")
+	c.fork("pilot")
+	c.write("pilot", "work")
+	c.remove("pilot")
 	if kept := deletedData(t, c.Client); len(kept) != 2 {
 		t.Fatalf("got %+v, want both volumes", kept)
 	}
@@ -53,8 +53,8 @@ func testReturnAtTheQuota(t *testing.T, second app.Volume) {
 	if result := bringBack(t, c.Client); len(result.Kept) > 0 {
 		t.Errorf("it has kept the empty volumes %v", result.Kept)
 	}
-	c.WaitRunning("web.review", 1)
-	c.expectRows("review", "work")
+	c.WaitRunning("web.pilot", 1)
+	c.expectRows("pilot", "work")
 	c.Wait("only the four volumes are left", func() bool { return len(must(c.VolumesWithDeleted(t.Context()))(t)) == 4 })
 }
 
@@ -92,8 +92,8 @@ func testInterruptedReturn(t *testing.T, after time.Duration) {
 	if len(deletedData(t, c.Client)) > 0 {
 		bringBack(t, c.Client)
 	}
-	c.WaitRunning("web.review", 1)
-	c.expectRows("review", "work")
+	c.WaitRunning("web.pilot", 1)
+	c.expectRows("pilot", "work")
 }
 
 func TestAForkComesBackAsItWas(t *testing.T) {
@@ -165,25 +165,25 @@ func TestTheValuesOfARemovedForkAreKeptLikeItsData(t *testing.T) {
 	clustertest.Virtual(t, func(t *testing.T) {
 		c := newForkableShop(t)
 		ctx := t.Context()
-		c.fork("review")
-		c.giveOwnValues("review")
-		c.remove("review")
+		c.fork("pilot")
+		c.giveOwnValues("pilot")
+		c.remove("pilot")
 		id := deletedData(t, c.Client)[0].VolumeIDs[0]
 
 		bob := addUser(t, c.Cluster, "editor", "shop")
 		c.expectError(onlyError(bob.UndoRestore(ctx, id, api.VolumeUndoRequest{})), "not found")
-		c.fork("review")
-		if variables := must(bob.VariableValues(ctx, "review"))(t).Env(); variables["TOKEN"] != "" || c.server("review").Getenv("MAIL") != "real" {
+		c.fork("pilot")
+		if variables := must(bob.VariableValues(ctx, "pilot"))(t).Env(); variables["TOKEN"] != "" || c.server("pilot").Getenv("MAIL") != "real" {
 			t.Errorf("a new fork of that name has %v", variables)
 		}
-		c.remove("review")
+		c.remove("pilot")
 
 		// The new fork has taken the place of the images.
 		result := must(c.UndoRestore(ctx, id, api.VolumeUndoRequest{}))(t)
-		if a := c.Status("web.review").App; !a.Stopped || a.Env["MAIL"] != "test" || !strings.Contains(result.Warning, "web.review is stopped") {
+		if a := c.Status("web.pilot").App; !a.Stopped || a.Env["MAIL"] != "test" || !strings.Contains(result.Warning, "web.pilot is stopped") {
 			t.Errorf("it came back as %+v, and the result says %q", a, result.Warning)
 		}
-		c.remove("review")
+		c.remove("pilot")
 		if n := c.keptForks(); n != 2 {
 			t.Errorf("%d forks are kept, want both", n)
 		}
@@ -206,14 +206,14 @@ func TestTheImagesOfARemovedForkGiveWay(t *testing.T) {
 		"with its data": func(c *forkableShop) error {
 			return c.PurgeVolume(c.t.Context(), deletedData(c.t, c.Client)[0].VolumeIDs[0])
 		},
-		"with its name": func(c *forkableShop) error { return c.FreeForkName(c.t.Context(), "review") },
+		"with its name": func(c *forkableShop) error { return c.FreeForkName(c.t.Context(), "pilot") },
 	} {
 		runVirtual(t, name, func(t *testing.T) {
 			c := newForkableShop(t)
-			hasImage := func() bool { return len(must(c.ImageTags(t.Context(), "shop", "cluster/review/web"))(t)) > 0 }
-			c.fork("review")
-			c.giveOwnValues("review")
-			c.remove("review")
+			hasImage := func() bool { return len(must(c.ImageTags(t.Context(), "shop", "cluster/pilot/web"))(t)) > 0 }
+			c.fork("pilot")
+			c.giveOwnValues("pilot")
+			c.remove("pilot")
 			if !hasImage() {
 				t.Fatal("the image went with the fork")
 			}
@@ -230,17 +230,17 @@ func TestTheImagesOfARemovedForkGiveWay(t *testing.T) {
 func TestAForkThatIsRemovedDuringARefreshKeepsItsOwnValues(t *testing.T) {
 	clustertest.Virtual(t, func(t *testing.T) {
 		c := newForkableShop(t)
-		c.fork("review")
-		c.giveOwnValues("review")
-		c.write("review", "work")
+		c.fork("pilot")
+		c.giveOwnValues("pilot")
+		c.write("pilot", "work")
 		c.enableScrub()
-		must(c.RefreshFork(t.Context(), "review", app.ForkSource{}))(t)
+		must(c.RefreshFork(t.Context(), "pilot", app.ForkSource{}))(t)
 		c.Wait("it has the parent's apps and secrets", c.scrubbing.Load)
-		c.remove("review")
+		c.remove("pilot")
 
 		bringBack(t, c.Client)
-		c.expectOwnValues("review")
-		c.expectRows("review", "work")
+		c.expectOwnValues("pilot")
+		c.expectRows("pilot", "work")
 	})
 }
 
@@ -248,9 +248,9 @@ func TestTheKeptDataOfAForkIsListedInItsParent(t *testing.T) {
 	clustertest.Virtual(t, func(t *testing.T) {
 		c := newForkableShop(t)
 		ann := addUser(t, c.Cluster, "editor", "shop", "blog")
-		c.fork("review")
-		c.remove("review")
-		for project, want := range map[string]bool{"shop": true, "review": true, "blog": false} {
+		c.fork("pilot")
+		c.remove("pilot")
+		for project, want := range map[string]bool{"shop": true, "pilot": true, "blog": false} {
 			if kept := ann.read(t, c.Cluster, "/api/v1/kept-data?project="+project); strings.Contains(kept, `"fork_of":"shop"`) != want {
 				t.Errorf("%s lists %s", project, kept)
 			}
@@ -304,10 +304,10 @@ func TestAnEditorBringsBackAnAdminsDatabases(t *testing.T) {
 		c.waitReady("db.shop")
 		c.write("old rows")
 		must(c.ChangeProject(ctx, "shop", api.ProjectChange{Quota: &api.QuotaChange{Volumes: new(2)}}))(t)
-		must(c.CreateFork(ctx, "shop", app.ForkRequest{Name: "review"}))(t)
-		must(c.AwaitFork(ctx, "review", ignoreStep))(t)
+		must(c.CreateFork(ctx, "shop", app.ForkRequest{Name: "pilot"}))(t)
+		must(c.AwaitFork(ctx, "pilot", ignoreStep))(t)
 
-		must(0, ann.RemoveFork(ctx, "review"))(t)
+		must(0, ann.RemoveFork(ctx, "pilot"))(t)
 		time.Sleep(time.Minute)
 		must(0, ann.RemoveProject(ctx, "shop", api.ProjectRemoval{Volumes: []string{findVolume(t, c.Cluster, "db.shop/data/0").ID}}))(t)
 		time.Sleep(time.Minute)
@@ -316,7 +316,7 @@ func TestAnEditorBringsBackAnAdminsDatabases(t *testing.T) {
 		for _, k := range slices.Backward(deletedData(t, ann.Client)) {
 			must(ann.UndoRestore(ctx, k.VolumeIDs[0], api.VolumeUndoRequest{}))(t)
 		}
-		c.waitReady("db.review")
+		c.waitReady("db.pilot")
 		c.waitReady("db.shop")
 		c.expectData("old rows")
 		if _, err := ann.CreateDatabase(ctx, "other.shop", request); err == nil {
@@ -329,15 +329,15 @@ func TestAForksDatabaseComesBackAfterItsParentsUpgrade(t *testing.T) {
 	clustertest.Virtual(t, func(t *testing.T) {
 		c, _ := newDatabaseCluster(t)
 		ctx := t.Context()
-		must(c.CreateFork(ctx, "shop", app.ForkRequest{Name: "review"}))(t)
-		must(c.AwaitFork(ctx, "review", ignoreStep))(t)
+		must(c.CreateFork(ctx, "shop", app.ForkRequest{Name: "pilot"}))(t)
+		must(c.AwaitFork(ctx, "pilot", ignoreStep))(t)
 		c.write("work")
-		must(0, c.RemoveFork(ctx, "review"))(t)
+		must(0, c.RemoveFork(ctx, "pilot"))(t)
 		time.Sleep(time.Minute)
 		must(c.UpgradeDatabase(ctx, "db.shop", "18", ignoreStep))(t)
 
 		bringBack(t, c.Client)
-		if s := c.waitReady("db.review"); s.Server.Major != "17" {
+		if s := c.waitReady("db.pilot"); s.Server.Major != "17" {
 			t.Errorf("it runs the version %s", s.Server.Major)
 		}
 		c.expectData("work")
@@ -361,20 +361,20 @@ func TestARefreshKeepsTheForksData(t *testing.T) {
 
 		// The copy of the refresh that fails isn't scrubbed, and so isn't kept.
 		c.enableScrub()
-		c.fork("review")
-		c.write("review", "work")
+		c.fork("pilot")
+		c.write("pilot", "work")
 		c.scrubFails.Store(true)
-		c.refresh("review", app.ForkFailed, "no such table")
+		c.refresh("pilot", app.ForkFailed, "no such table")
 		c.scrubFails.Store(false)
-		c.refresh("review", app.ForkReady, "")
-		c.expectRows("review", "scrubbed")
+		c.refresh("pilot", app.ForkReady, "")
+		c.expectRows("pilot", "scrubbed")
 		if kept := deletedData(t, c.Client); len(kept) != 1 {
-			t.Fatalf("got %+v, want only what review had", kept)
+			t.Fatalf("got %+v, want only what pilot had", kept)
 		}
 
 		bringBack(t, c.Client)
-		c.WaitRunning("web.review", 1)
-		c.expectRows("review", "work")
+		c.WaitRunning("web.pilot", 1)
+		c.expectRows("pilot", "work")
 	})
 }
 
