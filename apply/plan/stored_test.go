@@ -100,10 +100,10 @@ func TestVariablesSayHowToRebuild(t *testing.T) {
 	d, apps := planOn(t, loadCompose(t, t.TempDir(), file), nil, Options{})
 	for trigger, want := range map[app.ReleaseTrigger]string{
 		app.TriggerGit:   "'ltc repository sync shop --force'",
-		app.TriggerPush:  "--allow-empty",
-		app.TriggerUp:    "up -d --build",
-		app.TriggerApply: "'ltc apply'",
-		app.TriggerAPI:   "deploy its files again",
+		app.TriggerPush:  "'ltc deploy --project shop', or 'git commit --allow-empty",
+		app.TriggerUp:    "'ltc compose --project shop up -d --build'",
+		app.TriggerApply: "'ltc apply --project shop'",
+		app.TriggerAPI:   "deploy its files to the project shop again",
 	} {
 		source := d.Source()
 		source.Author.Trigger = trigger

@@ -128,11 +128,3 @@ func TestOnlyRunningCodeRefusesAnOlderCheckout(t *testing.T) {
 		}
 	}
 }
-
-func TestAdviceToRebuildNamesTheProject(t *testing.T) {
-	for _, trigger := range []app.ReleaseTrigger{app.TriggerPush, app.TriggerUp, app.TriggerApply, app.TriggerGit, app.TriggerFork} {
-		if _, advice, _ := strings.Cut(NotRebuilt("web.staging", trigger), "to rebuild it"); !strings.Contains(advice, " staging") {
-			t.Errorf("%s: %q could deploy another project", trigger, advice)
-		}
-	}
-}
