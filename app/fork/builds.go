@@ -94,7 +94,7 @@ func (in BuildInputs) Apply(b app.Build) app.Build {
 	return b
 }
 
-// maskForCopies masks the parent's credentials within other values, as in "Bearer KEY". args are those of the build.
+// maskForCopies masks the parent's credentials within other values, as in "Bearer KEY". args are the build's arguments.
 func (in BuildInputs) maskForCopies(args map[string]string) *strings.Replacer {
 	harmless := map[string]string{}
 	for _, env := range []map[string]string{in.Parent.Variables.Env(), in.Own.Variables.Env(), args} {

@@ -230,7 +230,7 @@ type ServiceEnvFile struct {
 	HasDotEnv     bool     // the service also reads .env, and so gets the project's variables
 }
 
-// ServiceEnvFiles returns those of the enabled services. c must have been loaded with NoEnvResolution, and with interpolation.
+// ServiceEnvFiles returns the enabled services' env files. c must have been loaded with NoEnvResolution, and with interpolation.
 func (c *Config) ServiceEnvFiles() (all []ServiceEnvFile) {
 	isDotEnv := func(f types.EnvFile) bool { return f.Path == filepath.Join(c.project.WorkingDir, dotEnv) }
 	for _, name := range c.project.ServiceNames() {

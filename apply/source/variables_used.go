@@ -14,7 +14,7 @@ import (
 // Without a variable, an app often starts all the same: with SQLite in its container, or with the secret key from its README. Nothing
 // fails, and the value is gone. So only a plain setting, such as LOG_LEVEL=debug, can be taken from an app without --force.
 
-// VariablesInUse returns those of the names that a release needs, sorted: the variables that its files use without a default, and those
+// VariablesInUse filters names down to what a release needs, sorted: the variables that its files use without a default, and those
 // that reach its apps and aren't plain settings. s may be nil.
 func VariablesInUse(s *app.ReleaseSource, apps []app.App, vars app.ProjectVariables, names []string) (used []string) {
 	if s == nil {

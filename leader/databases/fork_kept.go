@@ -23,7 +23,7 @@ func (m *Manager) Keep(fork string) Kept {
 	return k
 }
 
-// Revive stores the records in k, and returns those of the fork's apps that can come back as they were. A database that was changing its
+// Revive stores the records in k, and returns the fork's apps that can come back as they were. A database that was changing its
 // version isn't among them, so Restore creates it for its data.
 func (m *Manager) Revive(k Kept, apps []app.App) (usable []app.App, err error) {
 	for name, rec := range k.Records {

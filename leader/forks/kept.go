@@ -45,8 +45,8 @@ type removal struct {
 	Egress *app.Egress `json:"egress"` // its project has lost this
 }
 
-// keep stores the keptFork of a fork that is being removed. Nothing of the fork must have been deleted before it has succeeded.
-func (m *Manager) keep(ctx context.Context, name string) error {
+// storeKeptFork saves a fork that is being removed. Nothing of the fork may be deleted until this has succeeded.
+func (m *Manager) storeKeptFork(ctx context.Context, name string) error {
 	rec, _ := m.records.Get(name)
 	if rec.Removal == nil {
 		return nil

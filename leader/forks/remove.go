@@ -81,7 +81,7 @@ func (m *Manager) beginRemoval(ctx context.Context, p app.Project, reason string
 func (m *Manager) beginDeletion(name string) {
 	m.begin(app.System(), name, func(ctx context.Context, progress func(string)) error {
 		progress("Removing the apps")
-		if err := m.keep(ctx, name); err != nil {
+		if err := m.storeKeptFork(ctx, name); err != nil {
 			return err
 		}
 		if err := m.empty(ctx, name); err != nil {
