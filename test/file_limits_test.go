@@ -20,8 +20,8 @@ var fileLimits = map[string]string{
 	"env file":      "apply/compose/env_file.go:maxEnvFileBytes",
 	"ignore file":   "internal/gitfiles/ignore_file.go:MaxFileBytes",
 	"configuration": "node/config/reader.go:maxConfigFile",
-	"token":         "cli/cmdutil/read_text.go:maxTextBytes",
-	"certificate":   "internal/smallfile/smallfile.go:maxBytes",
+	"token":         "internal/smallfile/smallfile.go:MaxBytes",
+	"certificate":   "internal/smallfile/smallfile.go:MaxBytes",
 	"`cf` manifest": "cloudfoundry/server.go:maxBody cloudfoundry/manifest_parse.go:maxManifestApps",
 	"YAML": "apply/yaml/limits.go:maxDepth :maxKeys apply/yaml/decode.go:maxNodes apply/yaml/limits.go:maxAliases " +
 		"apply/yaml/decode.go:maxAliasBytes",

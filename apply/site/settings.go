@@ -3,12 +3,11 @@ package site
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"path"
 
-	"lattice/app/human"
 	"lattice/internal/lazy"
+	"lattice/internal/safefs"
 	"lattice/internal/siteserver"
 	"lattice/internal/usertext"
 	"lattice/internal/usertoml"
@@ -46,12 +45,9 @@ func readText(files fs.FS, name string) (string, error) {
 	}
 	defer f.Close()
 
-	content, err := io.ReadAll(io.LimitReader(f, MaxFileBytes+1))
+	content, err := safefs.ReadAll(name, f, MaxFileBytes)
 	if err != nil {
-		return "", fmt.Errorf("read %s: %w", name, err)
-	}
-	if len(content) > MaxFileBytes {
-		return "", fmt.Errorf("%s is larger than %s, which is the limit", name, human.Size(MaxFileBytes))
+		return "", err
 	}
 	return usertext.Decode(name, content)
 }
@@ -102,7 +98,7 @@ func checkOpen(files fs.FS, name string) error {
 		return nil // a link to nothing
 	}
 	defer f.Close()
-	content, err := io.ReadAll(io.LimitReader(f, MaxFileBytes))
+	content, err := safefs.ReadAll(name, f, MaxFileBytes)
 	if loginRule().Match(content) {
 		return fmt.Errorf("%s: %w", name, ErrRestricted)
 	}

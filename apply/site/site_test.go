@@ -150,7 +150,7 @@ func TestWhatCanNotBeServedIsRefused(t *testing.T) {
 		{NetlifyFile, "[build\n", "netlify.toml: line"},
 
 		{"_redirects", strings.Repeat("/a /b\n", MaxRules+1), "the limit is 20000"},
-		{"_headers", strings.Repeat("#", MaxFileBytes+1), "_headers is larger than"},
+		{"_headers", strings.Repeat("#", MaxFileBytes+1), "_headers: file is too large"},
 		{NetlifyFile, "a = " + strings.Repeat("{a = ", MaxFileBytes/6), NetlifyFile},
 	} {
 		_, err := prepareAll(directoryOf(t, "index.html", map[string]string{c.file: c.content}))

@@ -65,7 +65,7 @@ func TestWhichFilesABuildGets(t *testing.T) {
 		"chosen already":         {files{".gitignore": "*"}, packs, true, ".gitignore config/key main.go"},
 		".cfignore replaces Git": {files{".gitignore": "*.go", ".cfignore": "key\n!config/"}, packs, false, ".gitignore main.go"},
 		".cfignore on the brain": {files{".cfignore": inUTF16("/config/\n")}, packs, true, "main.go"},
-		"a large nested file":    {files{"config/.gitignore": strings.Repeat("a\n", 1<<20)}, packs, false, "is larger than 1 MiB"},
+		"a large nested file":    {files{"config/.gitignore": strings.Repeat("a\n", 1<<20)}, packs, false, "the limit is 1 MiB"},
 
 		"not Git's rules": {files{"Dockerfile": "", ".gitignore": "*"}, app.Build{}, false, ".gitignore Dockerfile config/key main.go"},
 		"Docker's file first": {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -302,12 +301,9 @@ func (src *Source) readFile(path string) (compose.File, error) {
 	if path != "-" || src.Stdin == nil {
 		return ReadText(src.reader, localpath.Abs(path, src.Dir))
 	}
-	data, err := io.ReadAll(io.LimitReader(src.Stdin, manifest.MaxBytes+1))
+	data, err := safefs.ReadAll(stdinName, src.Stdin, manifest.MaxBytes)
 	if err != nil {
-		return compose.File{}, apply.Fail(apply.BadFile, fmt.Errorf("read standard input: %w", err))
-	}
-	if len(data) > manifest.MaxBytes { // it is cut off, and could be short enough once it's decoded
-		return compose.File{}, apply.Fail(apply.BadInput, fmt.Errorf("standard input is larger than %d MiB", manifest.MaxBytes>>20))
+		return compose.File{}, apply.Fail(apply.BadFile, err)
 	}
 	return decoded(compose.File{Name: stdinName, Content: data})
 }

@@ -89,7 +89,7 @@ var migrationSettings = []struct {
 	decode    func([]byte, any) error
 }{
 	{"app.json", "scripts.dokku.predeploy", json.Unmarshal},
-	{"railway.toml", "deploy.preDeployCommand", func(text []byte, v any) error { return usertoml.Unmarshal("", string(text), v) }},
+	{"railway.toml", "deploy.preDeployCommand", func(text []byte, v any) error { return usertoml.Unmarshal("railway.toml", string(text), v) }},
 }
 
 // checkNoOtherMigration refuses a directory with one of the migrationSettings, because new code would start on the old schema.
@@ -100,7 +100,12 @@ func checkNoOtherMigration(dir string) error {
 		if errors.Is(err, usertext.ErrEncoding) || errors.Is(err, safefs.ErrTooLarge) { // other errors don't count, as in warnOfIgnoredSettings
 			return err
 		}
-		if s.decode(file.Content, &value) == nil && isFilled(settingAt(value, s.key)) {
+
+		err = s.decode(file.Content, &value)
+		if errors.Is(err, usertoml.ErrTooManyKeys) {
+			return app.Invalid("%v", err)
+		}
+		if err == nil && isFilled(settingAt(value, s.key)) {
 			return app.Invalid("nothing was deployed, because %s in %s wouldn't run: "+
 				"make it the release process of a Procfile, or remove it", s.key, s.file)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"lattice/app"
 	"lattice/internal/procfile"
+	"lattice/internal/usertoml"
 )
 
 func readProcessesIn(t *testing.T, files map[string]string) Processes {
@@ -63,7 +64,18 @@ func TestMigrationInATooLargeFileIsNotSkipped(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "app.json"), []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := checkNoOtherMigration(dir); err == nil || !strings.Contains(err.Error(), "app.json: is larger than") {
+	if err := checkNoOtherMigration(dir); err == nil || !strings.Contains(err.Error(), "app.json: file is too large") {
+		t.Errorf("got %v, want a refusal", err)
+	}
+}
+
+func TestMigrationAmongTooManyKeysIsNotSkipped(t *testing.T) {
+	text := "deploy.preDeployCommand = 'migrate'\n"
+	for i := range usertoml.MaxKeys {
+		text += fmt.Sprintf("key%d = 1\n", i)
+	}
+	err := checkNoOtherMigration(writeFiles(t, map[string]string{"railway.toml": text}))
+	if err == nil || !strings.Contains(err.Error(), "railway.toml has more than") {
 		t.Errorf("got %v, want a refusal", err)
 	}
 }

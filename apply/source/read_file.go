@@ -1,11 +1,6 @@
 package source
 
 import (
-	"fmt"
-	"io"
-
-	"lattice/app"
-	"lattice/app/human"
 	"lattice/apply"
 	"lattice/apply/compose"
 	"lattice/apply/manifest"
@@ -15,9 +10,9 @@ import (
 
 // ReadFile reads a file of at most manifest.MaxBytes.
 func ReadFile(reader *safefs.Reader, path string) (compose.File, error) {
-	content, err := readLimited(reader, path)
+	content, err := reader.ReadFile(path, manifest.MaxBytes)
 	if err != nil {
-		return compose.File{}, apply.Fail(apply.BadFile, fmt.Errorf("read %s: %w", path, err))
+		return compose.File{}, apply.Fail(apply.BadFile, err)
 	}
 	return compose.File{Name: path, Content: content}, nil
 }
@@ -37,21 +32,4 @@ func decoded(file compose.File) (compose.File, error) {
 		return compose.File{}, apply.Fail(apply.BadInput, err)
 	}
 	return compose.File{Name: file.Name, Content: []byte(text)}, nil
-}
-
-func readLimited(reader *safefs.Reader, path string) ([]byte, error) {
-	f, err := reader.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-
-	content, err := io.ReadAll(io.LimitReader(f, manifest.MaxBytes+1))
-	if err != nil {
-		return nil, err
-	}
-	if len(content) > manifest.MaxBytes {
-		return nil, app.WithCause(fmt.Errorf("is larger than %s", human.Size(manifest.MaxBytes)), safefs.ErrTooLarge)
-	}
-	return content, nil
 }

@@ -1,15 +1,13 @@
 package cmdutil
 
 import (
-	"fmt"
 	"io"
 	"os"
 
-	"lattice/app/human"
+	"lattice/internal/safefs"
+	"lattice/internal/smallfile"
 	"lattice/internal/usertext"
 )
-
-const maxTextBytes = 1 << 20
 
 // A decoder is one of the functions of package usertext.
 type decoder func(name string, data []byte) (string, error)
@@ -35,12 +33,9 @@ func readTextFile(path string, decode decoder) (string, error) {
 }
 
 func readText(name string, r io.Reader, decode decoder) (string, error) {
-	data, err := io.ReadAll(io.LimitReader(r, maxTextBytes+1))
+	data, err := safefs.ReadAll(name, r, smallfile.MaxBytes)
 	if err != nil {
 		return "", err
-	}
-	if len(data) > maxTextBytes {
-		return "", fmt.Errorf("%s is larger than %s", name, human.Size(maxTextBytes))
 	}
 	return decode(name, data)
 }

@@ -207,7 +207,7 @@ func TestWhatCannotBeKnownIsRefused(t *testing.T) {
 		{"truncate -s 100 .git/index", "index can't be read", ""},
 		{"rm -rf .git; echo 'gitdir: gone' >.git", "leads to no repository", "rm .git"},
 		{withSubmodule + "rm app/lib/.git", "has files but no repository", "rm -r app/lib; git submodule update --init --recursive"},
-		{"truncate -s 1G app/.gitignore", "larger than 1 MiB", ""},
+		{"truncate -s 1G app/.gitignore", "the limit is 1 MiB", ""},
 		{"yes '[[:' | head -300000 | tr -d '\\n' >app/.gitignore", "line 1 is longer than", ""},
 		{"mkfifo app/.gitignore", "isn't a regular file", ""},
 		{`printf 'a\nb\0\n\0' >app/.gitignore`, "line 2 has a NUL byte", ""},

@@ -83,8 +83,6 @@ func readIfExists(reader *safefs.Reader, name string, limit int64) ([]byte, erro
 		return nil, nil
 	case !info.Mode().IsRegular(): // reading a named pipe may never end
 		return nil, fmt.Errorf("%s isn't a regular file: replace it with one, or remove it", name)
-	case info.Size() > limit:
-		return nil, fmt.Errorf("%s is larger than %d MiB: make it smaller", name, limit>>20)
 	}
 	return reader.ReadFile(name, limit)
 }

@@ -14,7 +14,6 @@ package safefs
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -142,11 +141,12 @@ func (d *Dir) Open(name string) (*os.File, error) {
 
 // ReadFile returns the content of a regular file, or ErrTooLarge if the file has more than limit bytes.
 func (d *Dir) ReadFile(name string, limit int64) ([]byte, error) {
-	data, err := d.ReadStart(name, limit+1)
-	if err == nil && int64(len(data)) > limit {
-		return nil, pathError("read", d.Path(name), fmt.Errorf("%w: the limit is %d bytes", ErrTooLarge, limit))
+	f, err := d.Open(name)
+	if err != nil {
+		return nil, err
 	}
-	return data, err
+	defer f.Close()
+	return ReadAll(d.Path(name), f, limit)
 }
 
 // ReadStart returns up to n bytes from the start of a regular file.

@@ -3,7 +3,6 @@ package safefs
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -239,12 +238,7 @@ func (r *Reader) ReadFile(name string, limit int64) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-
-	data, err := io.ReadAll(io.LimitReader(f, limit+1))
-	if err == nil && int64(len(data)) > limit {
-		return nil, pathError("read", name, fmt.Errorf("%w: the limit is %d bytes", ErrTooLarge, limit))
-	}
-	return data, err
+	return ReadAll(name, f, limit)
 }
 
 // clockTick is more than the times of files can lag behind the clock.

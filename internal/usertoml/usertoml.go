@@ -14,6 +14,9 @@ import (
 // a site's redirects, repeat the same keys, and only count once.
 const MaxKeys = 2000
 
+// ErrTooManyKeys is in the error for a file that is past MaxKeys.
+var ErrTooManyKeys = fmt.Errorf("more than %d different keys, which is the limit", MaxKeys)
+
 // Unmarshal stores the values of a file in v. text comes from usertext.Decode. An error starts with the file's name.
 func Unmarshal(name, text string, v any) error {
 	if err := Check(name, text); err != nil {
@@ -45,7 +48,7 @@ func Check(name, text string) error {
 			table = all.add(top, e)
 		}
 		if len(all) > MaxKeys {
-			return fmt.Errorf("%s has more than %d different keys, which is the limit", name, MaxKeys)
+			return fmt.Errorf("%s has %w", name, ErrTooManyKeys)
 		}
 	}
 	return nil

@@ -18,6 +18,7 @@ import (
 	"lattice/app"
 	"lattice/apply/yaml"
 	"lattice/internal/diskspace"
+	"lattice/internal/safefs"
 	"lattice/internal/usertext"
 	"lattice/internal/usertoml"
 )
@@ -77,12 +78,12 @@ func readFile(file string) (map[string]any, error) {
 		return nil, app.Invalid("configuration file %s: the name must end in .yaml, .toml or .json", file)
 	}
 
-	data, err := readHead(file, maxConfigFile+1)
+	data, err := readWithin(file, maxConfigFile)
+	if errors.Is(err, safefs.ErrTooLarge) {
+		return nil, app.Invalid("configuration: %v", err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("read configuration: %w", err)
-	}
-	if len(data) > maxConfigFile {
-		return nil, app.Invalid("configuration file %s is larger than %d MiB", file, maxConfigFile>>20)
 	}
 	text, err := usertext.JSON(file, data)
 	if err != nil {

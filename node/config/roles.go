@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"math"
 	"net"
@@ -20,6 +19,7 @@ import (
 
 	"lattice/app"
 	"lattice/auth"
+	"lattice/internal/safefs"
 	"lattice/internal/usertext"
 	"lattice/node/host/address"
 )
@@ -347,12 +347,9 @@ func (r *reader) tokenFile(path string) Secret {
 }
 
 func readToken(path string) (string, error) {
-	data, err := readHead(path, maxTokenFile+1)
+	data, err := readWithin(path, maxTokenFile)
 	if err != nil {
 		return "", err
-	}
-	if len(data) > maxTokenFile {
-		return "", errors.New("file is too large for a token")
 	}
 
 	token, err := usertext.Token(path, data)
@@ -362,8 +359,8 @@ func readToken(path string) (string, error) {
 	return token, err
 }
 
-// readHead returns the first n bytes of a file or pipe.
-func readHead(path string, n int64) ([]byte, error) {
+// readWithin returns the content of a file or pipe, or safefs.ErrTooLarge.
+func readWithin(path string, limit int64) ([]byte, error) {
 	f := os.Stdin // stdin may be a socket, which can't be opened by name
 	if path != "/dev/stdin" {
 		var err error
@@ -372,7 +369,7 @@ func readHead(path string, n int64) ([]byte, error) {
 		}
 		defer f.Close()
 	}
-	return io.ReadAll(io.LimitReader(f, n))
+	return safefs.ReadAll(path, f, limit)
 }
 
 // advertise returns the address announced to other nodes: the configured address, else the address that gossip is bound
