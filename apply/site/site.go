@@ -69,10 +69,6 @@ func Prepare(top, dir string) (Site, error) {
 		return s, err
 	}
 
-	// The build checks this too, but a missing submodule may be why there is no page.
-	if _, err := source.OpenForUpload(new(apply.Env), &safefs.Reader{}, s.Dir, source.StaticSite.Apply(app.Build{}), nil); err != nil {
-		return s, err
-	}
 	if err := writeRules(root, rules); err != nil {
 		return s, fmt.Errorf("write the site's rules: %w", err)
 	}
@@ -82,7 +78,7 @@ func Prepare(top, dir string) (Site, error) {
 		return s, err
 	}
 	if served.Answer(siteserver.Request{Path: "/"}).Status >= http.StatusBadRequest {
-		return s, settings.noPage("its index.html is missing, is ignored by .dockerignore or .surgeignore, or is hidden by a redirect")
+		return s, s.explainNoPage(root, settings)
 	}
 	if settings.Build.Command != "" && settings.dir == filepath.ToSlash(chosen) {
 		s.Notes = append(s.Notes, fmt.Sprintf("the command in %s isn't run, so the files are served as they are", NetlifyFile))
@@ -91,6 +87,18 @@ func Prepare(top, dir string) (Site, error) {
 }
 
 func invalid(err error) error { return app.WithCause(app.Invalid("%v", err), err) }
+
+// explainNoPage returns the error for a site whose start page isn't served. The cause may be a missing submodule, which the build would
+// have named.
+func (s *Site) explainNoPage(root *os.Root, settings netlify) error {
+	if err := root.Remove(siteserver.RulesFile); err != nil { // a submodule only counts as missing while it's empty
+		return err
+	}
+	if _, err := source.OpenForUpload(new(apply.Env), &safefs.Reader{}, s.Dir, source.StaticSite.Apply(app.Build{}), nil); err != nil {
+		return err
+	}
+	return settings.noPage("its index.html is missing, is ignored by .dockerignore or .surgeignore, or is hidden by a redirect")
+}
 
 // noPage returns the error for a site that has nothing to show at its address.
 func (n netlify) noPage(why string) error {

@@ -43,7 +43,8 @@ func builtInRoots() (all []byte) {
 	return all
 }
 
-// explainMissingGit replaces BuildKit's error for a Git source on a cell without git.
+// explainMissingGit replaces BuildKit's error for a Git source on a cell without git. BuildKit exports no value for that error, so a
+// test compares the wording with the real one.
 func explainMissingGit(err error) error {
 	if _, missing := exec.LookPath("git"); err == nil || missing == nil || !strings.Contains(err.Error(), "unknown scheme git") {
 		return err
