@@ -6,21 +6,21 @@ import (
 	"lattice/internal/procfile"
 )
 
-// readProcfile returns what the Procfile of an app says. It leaves a link to the buildpacks.
-func readProcfile(source *archive) (procfile.File, error) {
+// readProcfile returns the commands in the Procfile of an app. It leaves a link to the buildpacks.
+func readProcfile(source *archive) (map[string]string, error) {
 	if f := source.find(procfile.Name); f == nil || !f.Mode().IsRegular() {
-		return procfile.File{IsPlain: true}, nil
+		return nil, nil
 	}
 
 	data, err := readBytes(source, procfile.Name)
 	if err != nil {
-		return procfile.File{}, err
+		return nil, err
 	}
 	file, err := procfile.Parse(data)
 	if err != nil {
-		return file, unprocessable("%s.", err)
+		return nil, unprocessable("%s.", err)
 	}
-	return file, nil
+	return file.Commands, nil
 }
 
 func withoutWeb(commands map[string]string) map[string]string {

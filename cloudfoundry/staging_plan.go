@@ -11,7 +11,6 @@ import (
 	"lattice/app/buildpacks"
 	"lattice/apply/yaml"
 	"lattice/internal/lazy"
-	"lattice/internal/procfile"
 )
 
 // A buildKind is a way to turn a package into an image.
@@ -48,11 +47,9 @@ func planStaging(source *archive, names []string, env map[string]string) (p stag
 	p.env = map[string]string{}
 	p.files = map[string]string{}
 	maps.Copy(p.env, env)
-	listed, err := readProcfile(source)
-	if err != nil {
+	if p.commands, err = readProcfile(source); err != nil {
 		return p, err
 	}
-	p.commands = listed.Commands
 	if len(packs) == 0 && hasFile(source, "Dockerfile") {
 		p.kind = withDockerfile
 	}
@@ -73,9 +70,6 @@ func planStaging(source *archive, names []string, env map[string]string) (p stag
 		return p, err
 	}
 
-	if !listed.IsPlain { // a cell from before the upgrade doesn't do that itself
-		p.files[procfile.Name] = procfile.Format(p.commands)
-	}
 	if len(named) > 0 && !slices.Contains(named, "") && !slices.Contains(p.ids, buildpackIDs()[staticBuildpack]) {
 		p.site.root = "" // the app needs the dot files, which no web server would serve
 	}

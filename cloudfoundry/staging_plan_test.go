@@ -105,12 +105,7 @@ func TestPlanStaging(t *testing.T) {
 		{names: "python_buildpack binary_buildpack", files: textByName{"Pipfile": "", "Procfile": ""}, want: "python procfile?"},
 		{names: strings.Repeat("go_buildpack ", maxBuildpacks+1), want: "!at most 20"},
 
-		{files: textByName{"Procfile": "web: echo \"a #b\" # c\r\nworker: b"}},
-		{files: textByName{"Procfile": "web: \"$HOME/a\" b"}},
-		{files: textByName{"Procfile": "web: rake\n  db:migrate"}, want: "Procfile: web: rake db:migrate|"},
-		{files: textByName{"Procfile": "\ufeffweb: a"}, want: "Procfile: web: a|"},
-		{files: textByName{"Procfile": "---\nweb: 'a $PORT'\nb: >\n  c\n  d\ne: f\n  g\nh: |\n  i\n  'j'\n"},
-			want: `Procfile: b: c d|e: f g|h: eval $'i\n\'j\''|web: a $PORT|`},
+		{files: textByName{"Procfile": "\ufeffweb: rake\r\n  db:migrate"}},
 		{files: textByName{"Procfile": "web: a\nclock b"}, want: "!Procfile: line 2"},
 		{files: textByName{"Staticfile": "root: gr\xfcn"}, want: "!Staticfile: line 1 has bytes"},
 		{files: textByName{"Staticfile": "\ufeffpushstate: True\r\n"}, want: nginx + "BP_WEB_SERVER_ENABLE_PUSH_STATE=true BP_WEB_SERVER_ROOT=."},
