@@ -137,6 +137,13 @@ func (r Resources) WithoutProcess() Resources {
 // IsAnonymous reports whether k is a volume that has only a path for a name, see PathVolume.
 func (k VolumeKey) IsAnonymous() bool { return !k.IsShared() && strings.HasPrefix(k.Name, "path_") }
 
+// DetachesVolumes reports whether the anonymous volumes of a are detached when their containers are removed, as in Docker. A service that
+// was deployed on the brain keeps them like named ones, because there a commit or a failed release is enough to remove it.
+func (a *App) DetachesVolumes() bool {
+	way, _, _ := strings.Cut(a.AppliedFrom, ":")
+	return a.Compose && !ReleaseTrigger(way).Selects() && ReleaseTrigger(way) != TriggerAPI
+}
+
 // Detached returns v under a key that no app has, so that the data is kept and the next container gets a new volume.
 func (v StoredVolume) Detached() StoredVolume {
 	suffix := "-" + DeriveGUID(v.ID)[:8]

@@ -158,7 +158,8 @@ func Volumes(ctx context.Context, e *apply.Env, p source.ComposeProject, service
 	}
 
 	for i, v := range all {
-		if declared, _ := p.JudgeVolume(v, all, nil); declared && v.ComposeName == "" { // the volume was stored without that name
+		declared, _ := p.JudgeVolume(v, all, nil)
+		if declared && v.ComposeName == "" && !v.IsAnonymous() { // the volume was stored without that name
 			all[i].ComposeName = v.Project + "_" + v.Name
 		}
 	}

@@ -34,8 +34,11 @@ func (p ComposeProject) WithDependencies(services []string) map[string]bool {
 // JudgeVolume reports whether 'down --volumes' deletes a volume that nothing uses. If a volume is kept against the
 // user's likely expectation, why gives the reason. all are the cluster's volumes.
 func (p ComposeProject) JudgeVolume(v app.VolumeStatus, all []app.VolumeStatus, services []string) (remove bool, why string) {
-	if v.Removing || v.State == app.VolumeSpare || v.IsAnonymous() {
+	if v.Removing || v.State == app.VolumeSpare {
 		return false, ""
+	}
+	if v.IsAnonymous() { // unless it's detached, and so has another name, the service's next container would get it
+		return p.Files != nil && len(v.Apps) == 0 && p.TakesDown(v.App, services), ""
 	}
 	if v.IsSetAside() && app.ProjectOf(v.Owner()) == p.Name {
 		return false, "it holds what a restore has replaced"

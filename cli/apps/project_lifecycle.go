@@ -107,8 +107,8 @@ func newProjectRemove(st *cmdutil.Streams) *cobra.Command {
 		Use:   "remove PROJECT",
 		Short: "Remove a project's apps, tasks and schedules",
 		Long: `Remove a project's apps, tasks, schedules and previews, and the images that were built for it, and stop
-following its repository. Its volumes are kept unless you pass --volumes. As after 'compose down', a new
-deploy gets its named volumes back, but not its anonymous ones.
+following its repository. Its volumes are kept unless you pass --volumes, and a new deploy gets them back.
+Only services from 'compose up' or 'apply -f' get new anonymous volumes, as in Docker.
 
 Variables, secrets, backups, pushed images and users' rights always stay, so that the project can come back
 with its data. The command says how to delete them.`,

@@ -93,6 +93,20 @@ func TestANewJobNeverStaysWithASuccessor(t *testing.T) {
 	}
 }
 
+func TestARemovedServiceComesBackUnlessItsVolumeIsDetached(t *testing.T) {
+	for appliedFrom, comesBack := range map[string]bool{"laptop:/home/shop": false, "push:/repository/shop": true} {
+		removed := version("old", func(a *app.App) {
+			a.Compose = true
+			a.AppliedFrom = appliedFrom
+			a.Volumes = []app.Volume{{Source: app.PathVolume("/data"), Path: "/data"}}
+		})
+		plans := planUndo(journal{changeOf("old", removed, nil)}, func(string) *app.App { return nil }, nil, false, nil)
+		if plans[0].recreate != comesBack {
+			t.Errorf("from %s: got %+v", appliedFrom, plans[0])
+		}
+	}
+}
+
 func TestWhenNewAppsStay(t *testing.T) {
 	database := version("old", withVolume)
 	migration := changeOf("old", version("old"), version("new"))

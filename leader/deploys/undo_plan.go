@@ -143,8 +143,8 @@ func mayHaveUpgraded(next, earlier app.App) bool {
 	return next.PinnedImage() != earlier.PinnedImage() && !strings.HasPrefix(next.Image, app.ClusterImagePrefix)
 }
 
-// hasOwnData reports whether a removed app could use its data again: that is in named volumes or directories, and the app that has taken
-// them over, if any, is a new one that can't have upgraded them.
+// hasOwnData reports whether a removed app could use its data again: no volume of it was detached, and the app that has taken the data
+// over, if any, is a new one that can't have upgraded it.
 func hasOwnData(removed app.App, j journal, appNow func(name string) *app.App) bool {
 	isAnonymous := func(d app.Data) bool { return d.Kind == app.DataVolume && d.Volume.IsAnonymous() }
 	hasTakenOver := func(e entry) bool {
@@ -160,7 +160,8 @@ func hasOwnData(removed app.App, j journal, appNow func(name string) *app.App) b
 		isAsWritten := other.Spec.Equal(e.written(state{App: other}).App.Spec) // otherwise it stays
 		return shares && (mayHaveUpgraded(*other, removed) || !isAsWritten)
 	}
-	return !slices.ContainsFunc(removed.WrittenData(0), isAnonymous) && !slices.ContainsFunc(j.apps(), hasTakenOver)
+	isDetached := removed.DetachesVolumes() && slices.ContainsFunc(removed.WrittenData(0), isAnonymous)
+	return !isDetached && !slices.ContainsFunc(j.apps(), hasTakenOver)
 }
 
 // want returns an app that is now as given after the reversal.

@@ -74,7 +74,7 @@ func (s *State) ForPlan(c *app.StoreChange, d placement.Decision) (events []app.
 	}
 
 	for _, p := range d.Stop {
-		if a := s.view().Apps[p.App]; p.Index >= a.Instances && !a.Global {
+		if a := s.view().Apps[p.App]; p.Index >= a.Instances && !a.Global && a.DetachesVolumes() {
 			c.PutVolumes = append(c.PutVolumes, s.Detach(p.App, func(index int) bool { return index == p.Index })...)
 		}
 	}

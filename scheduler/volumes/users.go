@@ -19,7 +19,10 @@ func (s *State) ForApp(put []app.StoredVolume, a app.App) []app.StoredVolume {
 func (s *State) ForRemovedApp(name string, chosen func(app.VolumeKey) bool) (put, removed []app.StoredVolume) {
 	a := s.view().Apps[name]
 	if chosen == nil {
-		return s.withMountsRecorded(s.Detach(name, func(int) bool { return true }), a), nil
+		if a.DetachesVolumes() {
+			put = s.Detach(name, func(int) bool { return true })
+		}
+		return s.withMountsRecorded(put, a), nil
 	}
 
 	put = slices.DeleteFunc(s.volumesOf(name), func(v app.StoredVolume) bool { return v.Deleted != nil || !chosen(v.VolumeKey) })

@@ -252,3 +252,43 @@ func testAnonymousVolumesBecomeOrphans(t *testing.T) {
 	must(0, control.RemoveServices(ctx, &e, []app.Status{c.Status("db.shop")}, nil, true))(t)
 	want("removing it with its anonymous volume", "name:ORPHAN path:ORPHAN path:ORPHAN")
 }
+
+func TestServicesFromTheBrainKeepAnonymousVolumes(t *testing.T) {
+	clustertest.Virtual(t, testServicesFromTheBrainKeepAnonymousVolumes)
+}
+
+func testServicesFromTheBrainKeepAnonymousVolumes(t *testing.T) {
+	c := clustertest.NewWithCell(t)
+	ctx := t.Context()
+	volumes := func(name string) (all []string) {
+		for _, v := range must(c.Volumes(ctx))(t) {
+			if v.App == name {
+				all = append(all, v.ID)
+			}
+		}
+		return slices.Sorted(slices.Values(all))
+	}
+
+	for _, trigger := range []app.ReleaseTrigger{app.TriggerPush, app.TriggerGit, app.TriggerAPI} {
+		a := app.App{Name: string(trigger) + ".shop", Spec: composeSpec("")}
+		a.Instances = 2
+		a.AppliedFrom = string(trigger) + ":/repository/shop"
+		a.Volumes = []app.Volume{{Source: app.PathVolume("/anonymous"), Path: "/anonymous"}}
+		must(c.CreateApp(ctx, a))(t)
+		c.WaitRunning(a.Name, 2)
+		before := volumes(a.Name)
+
+		must(c.Scale(ctx, a.Name, 0))(t)
+		c.WaitRunning(a.Name, 0)
+		must(c.Scale(ctx, a.Name, 2))(t)
+		c.WaitRunning(a.Name, 2)
+
+		e := apply.Env{Brain: c.Client, Progress: apply.Silent{}}
+		must(0, control.RemoveServices(ctx, &e, []app.Status{c.Status(a.Name)}, nil, false))(t)
+		must(c.CreateApp(ctx, a))(t)
+		c.WaitRunning(a.Name, 2)
+		if after := volumes(a.Name); len(before) != 2 || !slices.Equal(before, after) {
+			t.Errorf("%s has the volumes %v, and had %v", a.Name, after, before)
+		}
+	}
+}
