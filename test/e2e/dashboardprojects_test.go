@@ -249,13 +249,7 @@ func (b *browser) failAndCancel() {
 	b.review("project-deploys")
 }
 
-// serveRepository serves a new repository with git's own HTTP backend. commit replaces its Compose file, and returns the hash.
-func (h *host) serveRepository() (url, ca string, commit func(subject, file string) string) {
-	h.t.Helper()
-	return h.serveRepositoryIn(h.t.TempDir())
-}
-
-// serveRepositoryIn is serveRepository with its work tree in dir.
+// serveRepositoryIn serves a new repository in dir with git's own HTTP backend. commit replaces its Compose file, and returns the hash.
 func (h *host) serveRepositoryIn(dir string) (url, ca string, commit func(subject, file string) string) {
 	h.t.Helper()
 	git := func(args ...string) string {
@@ -297,7 +291,12 @@ func (b *browser) deployRepository(brain, server *host) {
 	b.t.Helper()
 	const file = `services: {site: {image: "cluster/blog/box:v1", init: true, environment: {TITLE: "${TITLE:?}", V: "%d"}, ` +
 		`x-lattice: {follow: true}}}`
-	url, ca, commit := server.serveRepository()
+	dir := b.t.TempDir()
+	url, ca, commit := server.serveRepositoryIn(dir)
+	const jobs = `services: {jobs: {image: "cluster/blog/box:v1", init: true, profiles: [jobs]}}`
+	if err := os.WriteFile(filepath.Join(dir, "with jobs.yaml"), []byte(jobs), 0o644); err != nil {
+		b.t.Fatal(err)
+	}
 	first := commit("Start the <b>blog</b>", fmt.Sprintf(file, 1))
 	b.open("/deploy?project=blog")
 	b.click("Repository")
@@ -339,12 +338,43 @@ func (b *browser) deployRepository(brain, server *host) {
 		b.t.Errorf("got the title %q, want the new value", got)
 	}
 
+	b.chooseFiles(brain)
 	b.open("/projects/blog/settings")
 	b.click("Stop following")
 	b.confirm()
 	if left := query[[]app.RepositoryStatus](brain, "/repositories"); len(left) > 0 {
 		b.t.Errorf("the project still follows %+v", left)
 	}
+}
+
+// chooseFiles changes what the project blog deploys from its repository, at first with mistakes.
+func (b *browser) chooseFiles(brain *host) {
+	b.t.Helper()
+	b.open("/deploy?project=blog")
+	b.paste("input[name=files]", "compose.yaml, <b>typo</b>.yaml")
+	b.click("Show the plan")
+	b.see("<b>typo</b>.yaml")
+
+	b.paste("input[name=files]", "compose.yaml, with jobs.yaml")
+	b.paste("input[name=profiles]", "jobs")
+	b.paste("input[name=target]", "runtime")
+	b.click("Show the plan")
+	b.see("stage runtime")
+
+	b.paste("input[name=target]", " ")
+	b.click("Show the plan")
+	b.see("jobs.blog")
+	b.review("deploy-choice")
+	b.click("Apply")
+	b.see("succeeded")
+	b.see("with jobs.yaml with the profile jobs")
+	if got := query[app.Status](brain, "/apps/jobs.blog"); got.RunningCount() != 1 {
+		b.t.Errorf("the profile's service doesn't run: %+v", got.Instances)
+	}
+
+	b.open("/deploy?project=blog")
+	b.until("the form has the choice", `document.querySelector('input[name=files]')?.value === 'compose.yaml, with jobs.yaml' &&
+		document.querySelector('input[name=profiles]').value === 'jobs'`)
 }
 
 // graphLayout lays out random graphs, which have cycles, too.

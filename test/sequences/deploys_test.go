@@ -117,6 +117,9 @@ func (r *run) paste(file string) error {
 	if r.source.has("project-file") {
 		files["file.db"] = ""
 	}
+	for _, c := range contentsOf(r.source) {
+		files[c.file] = c.name + "\n"
+	}
 
 	return r.click(fmt.Sprintf("deploy %s to the project %s", file, r.source.project), func(ctx context.Context) error {
 		d, err := r.api.StartDeploy(ctx, app.DeployRequest{Project: r.source.project, Files: files})

@@ -88,13 +88,17 @@ func (r *run) develop(mark ledger) error {
 	}
 
 	r.write(r.source)
-	return r.sh(`mkdir -p ../dev-checkout; cp compose.yaml ../dev-checkout; cd ../dev-checkout
-: >../dev.log; ltc dev --project %s >>../dev.log 2>&1 & dev=$!; trap 'kill -9 $dev || true; cat ../dev.log' EXIT
+	files := "compose.yaml"
+	for _, c := range contentsOf(r.source) {
+		files += " " + c.file
+	}
+	return r.sh(`mkdir -p ../dev-checkout; cp --parents %[2]s ../dev-checkout; cd ../dev-checkout
+: >../dev.log; ltc dev --project %[1]s >>../dev.log 2>&1 & dev=$!; trap 'kill -9 $dev || true; cat ../dev.log' EXIT
 deployed() {
 	until [ $(grep -c '^Up to date' ../dev.log) = $1 ]; do kill -0 $dev; if grep -q ^error ../dev.log; then exit 1; fi; sleep 0.2; done
 }
 deployed 1; echo '# edited' >>compose.yaml; deployed 2; kill -9 $dev
-ltc dev --project %[1]s --yes -- sh -c 'test $FORK = yes'`, project)
+ltc dev --project %[1]s --yes -- sh -c 'test $FORK = yes'`, project, files)
 }
 
 // removeFork first requires that the steps since the fork's creation have left its records alone.

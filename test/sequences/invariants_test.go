@@ -107,6 +107,9 @@ func (r *run) check() error {
 		if err == nil && r.databaseRecords > 0 {
 			err = r.checkDatabase()
 		}
+		if err == nil {
+			err = errors.Join(r.checkGitContent(), r.checkSite())
+		}
 	}
 	if errors.Is(err, errRefused) {
 		return violated(noRest, "the project can't be brought back: %v", err)

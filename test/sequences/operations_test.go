@@ -39,6 +39,14 @@ func operations() []operation {
 		{name: "wrong-port", variants: ways, possible: (*run).canMissPort, do: (*run).deployWrongPort},
 		{name: "copy", variants: []string{"renamed", "behind", "blank"}, possible: (*run).isCompose, do: (*run).deployFromCopy},
 		{name: "choose", variants: []string{"deploy", "push", "follow"}, do: (*run).chooseFile},
+		{
+			name:     "git-content",
+			variants: strings.Fields("submodule-deploy submodule-follow lfs-deploy lfs-follow lfs-push"),
+			possible: (*run).isCompose,
+			do:       (*run).useGitContent,
+		},
+		{name: "site", variants: []string{"deploy", "push", "follow"}, do: (*run).deploySite},
+		{name: "profile", variants: []string{"deploy", "push"}, possible: (*run).isCompose, do: (*run).dropProfile},
 		{name: "env", possible: (*run).isCompose, do: (*run).setProjectVariable},
 		{name: "by-hand", variants: []string{"domain", "memory"}, do: (*run).setByHand},
 		{name: "redirect", do: (*run).addRedirect},
@@ -152,7 +160,7 @@ func (r *run) scale(string) error {
 		n = r.source.instances - 1
 	}
 
-	// As in Docker, an added container gets new anonymous volumes.
+	// As in Docker, an added container may get new anonymous volumes.
 	r.witness.allowRewind(nil, func(k storeKey) bool { return k.mount == "anonymous" && k.index >= r.source.instances })
 	if err := r.sh("ltc scale %s %d", r.source.app(), n); err != nil {
 		return err

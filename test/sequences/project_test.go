@@ -102,7 +102,9 @@ type source struct {
 	variable  int
 	tag       int
 	instances int
-	broken    string // when the writer fails: early or late; or wrongPort; empty: never
+	fromGit   []string // the names of the gitContents that the service has
+	profile   string   // of the service db, which then has another one beside it; empty: none
+	broken    string   // when the writer fails: early or late; or wrongPort; empty: never
 }
 
 // wrongPort is a source.broken for which the writer works, but not where the file says.
@@ -187,10 +189,26 @@ func (s source) file() string {
 		line("    healthcheck: {test: [CMD, /writer, check]},")
 	}
 
+	if len(s.fromGit) > 0 {
+		line("    configs: [%s],", strings.Join(s.fromGit, ", "))
+	}
+	if s.profile != "" {
+		line("    profiles: [%s],", s.profile)
+	}
+
 	line("    environment: %s}", env)
 	if len(s.uses()) > 1 {
 		env, volumes := s.settings("cache")
 		line("  cache: {image: %q, volumes: %s, environment: %s}", s.image(), volumes, env)
+	}
+	if s.profile != "" {
+		line("  idle: {image: %q, scale: 0}", s.image())
+	}
+	if len(s.fromGit) > 0 {
+		line("configs:")
+	}
+	for _, c := range contentsOf(s) {
+		line("  %s: {file: %s}", c.name, c.file)
 	}
 	if s.has("named") || s.has("shared") {
 		line("volumes: {named: {}, shared: {}}")

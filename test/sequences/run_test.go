@@ -45,6 +45,8 @@ type run struct {
 
 	databaseRecords int // 0: the project has no database
 	fork            forked
+	site            *gittest.Repo // nil: there is no static site
+	sitePage        string        // that only its last good version has
 
 	inherited *condition // from the last step
 	left      *condition // for the next step
@@ -119,6 +121,7 @@ func (c *cluster) newRun(t traits) *run {
 func (r *run) close() {
 	ended := errors.Join(r.inherited.stop(), r.left.stop())
 	_ = r.api.RemoveRepository(r.ctx, r.source.project) // there may be none
+	_ = r.api.RemoveRepository(r.ctx, r.siteProject())
 
 	r.witness = newWitness() // await gives up after a violation
 	removed := r.await("the project is removed", func() bool {

@@ -18,11 +18,11 @@ func (r *run) chooseFile(way string) error {
 	if r.chosenFiles() == "" {
 		want = r.source.fileName()
 	}
-	if err := r.sendChoice(way, want); err != nil {
+	if err := r.sendChoice(way, "file", want); err != nil {
 		return mustSucceed(err)
 	}
 	r.recordRelease()
-	if err := r.sendChoice(way, "typo.yaml"); !errors.Is(err, errRefused) {
+	if err := r.sendChoice(way, "file", "typo.yaml"); !errors.Is(err, errRefused) {
 		return violated(wrongRelease, "a file that doesn't exist was chosen: %v", err)
 	}
 
@@ -39,16 +39,52 @@ func (r *run) chooseFile(way string) error {
 	return nil
 }
 
-// sendChoice deploys the files as they are, and chooses one of them. An empty name is the default.
-func (r *run) sendChoice(way, file string) error {
+// dropProfile moves the service into a profile, deploys without that profile, and then with it. The service has to come back with all its
+// records, also with those in an anonymous volume.
+func (r *run) dropProfile(way string) error {
+	if err := r.recover(); err != nil {
+		return err
+	}
+	if err := r.deploy(way, r.source); err != nil {
+		return err
+	}
+
+	inProfile := r.source
+	inProfile.profile = "jobs"
+	r.write(inProfile)
+	must(r.t, r.sh("git add compose.yaml"))
+	for _, profile := range []string{"jobs", "", "jobs"} {
+		if err := r.sendChoice(way, "profile", profile); err != nil {
+			return mustSucceed(err)
+		}
+		if exists := r.status().App.Image != ""; exists != (profile != "") {
+			return violated(wrongRelease, "with the profile %q, the service exists: %t", profile, exists)
+		}
+	}
+
+	// What was set by hand has gone with the service.
+	delete(r.settings, "domain")
+	delete(r.settings, "memory")
+	r.write(r.source)
+	must(r.t, r.sh("git add compose.yaml"))
+	if err := r.sendChoice(way, "profile", ""); err != nil {
+		return mustSucceed(err)
+	}
+	r.recordRelease()
+	return nil
+}
+
+// sendChoice deploys the files as they are, and chooses a file or a profile. An empty value is the default.
+func (r *run) sendChoice(way, option, value string) error {
 	project := r.source.project
 	switch way {
 	case "push":
-		return r.sh("git commit -q --allow-empty -m Choose; git push -q -o file=%s ssh://git@127.0.0.1:2222/%s/%[2]s main", file, project)
+		return r.sh("git commit -q --allow-empty -m Choose; git push -q -o %s=%s ssh://git@127.0.0.1:2222/%s/%[3]s main",
+			option, value, project)
 	case "follow":
-		return r.sh("ltc apply --git %s --project %s --file=%s", r.repo.URL, project, file)
+		return r.sh("ltc apply --git %s --project %s --%s=%s", r.repo.URL, project, option, value)
 	}
-	return r.sh("ltc deploy --name %s --project %[1]s --file=%s", project, file)
+	return r.sh("ltc deploy --name %s --project %[1]s --%s=%s", project, option, value)
 }
 
 func (r *run) chosenFiles() string {

@@ -64,6 +64,7 @@ var fixedSequences = [][]string{
 		"3 named snapshots checks: push backup colleague/removed rename/push restore",
 		"1 project-dir: up follow rollback/revision",
 		"1 project-dir: deploy choose/follow env choose/push",
+		"1 anonymous: deploy profile/push git-content/lfs-push git-content/submodule-follow env site/deploy",
 		"1 named snapshots: up broken/follow scale env stop-project import ci-token",
 		"1 named: up late-crash/push variable/push rollback/project run-as copy/behind copy/renamed bind",
 	},
