@@ -40,6 +40,7 @@ var (
 			param[bool](InQuery, "rehearse", "Try the deploy on a fork first. The default is the project's setting."),
 			param[bool](InQuery, "reset", "Undo the settings that were made by hand."),
 			param[[]string](InQuery, "select", "path=DIR, file=FILE, profile=NAME or target=STAGE: what to deploy, from now on."),
+			param[[]string](InQuery, "leave_data", "A directory or volume whose data the services may go on without. It isn't deleted."),
 			param[string](InQuery, "commit", "The full hash of the commit that is checked out in the directory."),
 			param[string](InQuery, "subject", "The first line of that commit's message."),
 			param[bool](InQuery, "modified", "The directory has uncommitted changes."),

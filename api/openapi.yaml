@@ -4365,6 +4365,10 @@ paths:
           in: query
           description: 'APP=IMAGE: give an app of a preview this image instead of the one in the files.'
           schema: {type: array, items: {type: string}}
+        - name: leave_data
+          in: query
+          description: A directory or volume whose data the services may go on without. It isn't deleted.
+          schema: {type: array, items: {type: string}}
         - name: modified
           in: query
           description: The directory has uncommitted changes.

@@ -19,7 +19,8 @@ type DeployUpload struct {
 	Compose bool   // the files are a Compose project
 	Reset   bool   // undo the settings that were made by hand
 
-	Select app.SelectionChange // its paths start at the top of the files
+	Select    app.SelectionChange // its paths start at the top of the files
+	LeaveData []string            // the directories and volumes whose data the services may go on without
 
 	Checkout   app.Checkout // of the directory
 	IgnoredEnv []string     // the names of the variables in the directory's .env, if that is left out

@@ -135,6 +135,24 @@ func (s Selection) AsChange() SelectionChange {
 	}
 }
 
+// ChangeFrom returns the smallest change that turns former into s.
+func (s Selection) ChangeFrom(former Selection) SelectionChange {
+	c := s.AsChange()
+	if s.Path == former.Path {
+		c.Path = nil
+	}
+	if slices.Equal(s.Files, former.Files) {
+		c.Files = nil
+	}
+	if slices.Equal(s.Profiles, former.Profiles) {
+		c.Profiles = nil
+	}
+	if s.Target == former.Target {
+		c.Target = nil
+	}
+	return c
+}
+
 // Equal reports whether two selections deploy the same.
 func (s Selection) Equal(other Selection) bool {
 	return s.Path == other.Path && slices.Equal(s.Files, other.Files) && slices.Equal(s.Profiles, other.Profiles) && s.Target == other.Target

@@ -99,6 +99,11 @@ func TestRefusedApplyGitFollowsNothing(t *testing.T) {
 			t.Fatalf("after a refusal with %q, these projects follow a repository: %s", flag, got)
 		}
 	}
+
+	_, advice, _ := strings.Cut(u.run("! "+add+" 2>&1"), "run 'ltc deploy")
+	advice, _, _ = strings.Cut(advice, "' at the top of a checkout")
+	u.says("cd "+repo.Dir+" && ltc deploy"+advice, "leaves", "first.shop", "is deployed")
+	u.says(add, "shop")
 }
 
 func TestFollowWarnsIfNoTagMatches(t *testing.T) {

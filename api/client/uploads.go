@@ -23,7 +23,7 @@ func (c *Client) UploadDeploy(ctx context.Context, r api.DeployUpload, write fun
 		e = e.With("commit", r.Checkout.Commit).With("subject", r.Checkout.Subject).With("modified", r.Checkout.Modified)
 		e = e.With("commit_time", strconv.FormatInt(r.Checkout.CommitTime, 10)).With("origin", r.Checkout.Origin).With("path", r.Checkout.Path)
 	}
-	e = e.With("ignored_env", r.IgnoredEnv).With("select", r.Select.Options())
+	e = e.With("ignored_env", r.IgnoredEnv).With("select", r.Select.Options()).With("leave_data", r.LeaveData)
 	if r.Branch != "" {
 		var images []string
 		for name, image := range r.Images {

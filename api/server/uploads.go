@@ -52,6 +52,7 @@ func (s *server) uploadDeploy(c *gin.Context) (app.Release, error) {
 	}
 
 	r.IgnoredEnv = c.QueryArray("ignored_env")
+	r.LeaveData = c.QueryArray("leave_data")
 	r.Branch = c.Query("branch")
 	r.NoFiles = boolQuery(c, "no_files")
 	r.Images = map[string]string{}

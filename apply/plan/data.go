@@ -112,21 +112,14 @@ func (d *Deployment) howToLeave(names []string) string {
 		flags = append(flags, "--leave-data "+apply.ShellWord(name))
 	}
 
-	how := "add " + strings.Join(flags, " ")
-	applyCommand := fmt.Sprintf("ltc apply --project %s --set %s%s", d.Files.Source.Project, d.Files.Set, d.Files.ChoiceAsFlags())
+	options := strings.Join(flags, " ")
 	switch {
 	case d.Files.IsStored():
-		how = "add --no-deploy, then deploy the files with ltc, and " + how
-	case d.Files.Source.Repository == "":
-	case d.Files.Compose.Files == nil:
-		how = fmt.Sprintf("run '%s %s' at the top of a checkout", applyCommand, strings.Join(flags, " "))
-	case d.Files.Set != d.Files.Compose.Name: // 'ltc compose' can't name a set
-		how = fmt.Sprintf("run 'LATTICE_DIRECTORIES=copy %s %s' at the top of a checkout", applyCommand, strings.Join(flags, " "))
-	default:
-		how = fmt.Sprintf("run '%s%s up -d --directories copy %s' at the top of a checkout", apply.ComposeCommand(d.Files.Compose.Name),
-			d.Files.ChoiceAsFlags(), strings.Join(flags, " "))
+		return "add --no-deploy, then deploy the files with ltc, and add " + options
+	case d.Files.Source.DeployCommand != "":
+		return fmt.Sprintf("run '%s %s' at the top of a checkout", d.Files.Source.DeployCommand, options)
 	}
-	return how
+	return "add " + options
 }
 
 // formerData is the data that a service previously mounted at a path.

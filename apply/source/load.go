@@ -62,6 +62,8 @@ type Source struct {
 	// directory. This check is not a security boundary: the process must be unable to read anything else.
 	Repository string
 
+	DeployCommand string // for a Repository: what deploys it in the same way from the top of a checkout
+
 	// Generated names what Lattice has made ComposeFiles from, for messages. It's empty for the user's own files.
 	Generated string
 
@@ -107,6 +109,7 @@ type Files struct {
 	unsupported []string
 	localPaths  []string // of all files and directories that the apps need
 	outside     []outsideFiles
+	withValues  []outsideFiles // the files that were read for settings and secrets, and not to be copied or built
 	Uploads     Uploads
 	Deferred    map[string]app.App // by name: the apps with binds as they were described, until directories.Place has run
 	paths       []string           // the absolute paths of the app files and Compose files, in order
@@ -398,6 +401,7 @@ func (d *Files) addSpecs(specs []manifest.Spec, dir string, local []manifest.Loc
 		return d.addStoredSpecs(specs, dir)
 	}
 
+	d.withValues = append(d.withValues, outsideFiles{dir, slices.Clone(local)})
 	for _, s := range specs {
 		local = append(local, s.LocalFiles()...)
 		d.keepInputs(s, dir)

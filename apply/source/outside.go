@@ -26,7 +26,7 @@ type Consent struct {
 	Ask        func(dir, question string, paths []string) bool
 }
 
-// outsideFiles are the files that a project in dir needs from elsewhere.
+// outsideFiles are files that a project in dir needs, and that may not be its own.
 type outsideFiles struct {
 	dir   string
 	files []manifest.LocalFile
@@ -90,8 +90,9 @@ func resolve(path string) string {
 
 func realPath(f manifest.LocalFile) string { return cmp.Or(f.Target, f.Path) }
 
-// ConfirmUploads returns a Failure unless the user agrees to upload the files from outside the project. A preview only names them. On a
-// cell's machine, a directory such as ../data stays where Docker would have had it, and only gets a warning.
+// ConfirmUploads returns a Failure unless the user agrees to upload the files from outside the project, and the ignored ones that
+// 'ltc dev' needs. A preview only names them. On a cell's machine, a directory such as ../data stays where Docker would have had it, and
+// only gets a warning.
 func (f *Files) ConfirmUploads(e *apply.Env, hasLocalCell, preview bool) error {
 	for _, outside := range f.outside {
 		outside.files = slices.DeleteFunc(slices.Clone(outside.files), func(file manifest.LocalFile) bool {
@@ -101,11 +102,11 @@ func (f *Files) ConfirmUploads(e *apply.Env, hasLocalCell, preview bool) error {
 			}
 			return staysHere
 		})
-		if err := f.Source.Consent.confirm(e, outside, preview); err != nil {
+		if err := f.Source.Consent.confirm(e, outside, isOutside, preview); err != nil {
 			return err
 		}
 	}
-	return nil
+	return f.confirmIgnored(e, preview)
 }
 
 // isDataDirectory reports whether a service has a directory as a volume. Hidden directories don't count, because they hold keys.
@@ -124,13 +125,26 @@ func (p ComposeProject) ConfirmUploads(e *apply.Env, local []manifest.LocalFile,
 	if err != nil {
 		return err
 	}
-	return p.consent.confirm(e, outside, preview)
+	return p.consent.confirm(e, outside, isOutside, preview)
 }
 
-func (c Consent) confirm(e *apply.Env, outside outsideFiles, preview bool) error {
+// A doubt has the words for files that need consent.
+type doubt struct {
+	about   func(manifest.LocalFile) string
+	problem string
+	ifFine  string // the condition for --allow-upload
+}
+
+var isOutside = doubt{
+	about:   manifest.LocalFile.String,
+	problem: "nothing was uploaded, because the project needs files from outside its directory",
+	ifFine:  "if the cluster may have them",
+}
+
+func (c Consent) confirm(e *apply.Env, outside outsideFiles, why doubt, preview bool) error {
 	var lines, paths []string
 	for _, f := range c.withoutAllowed(outside) {
-		lines = append(lines, f.String())
+		lines = append(lines, why.about(f))
 		if !isBelowAny(realPath(f), paths) {
 			paths = append(paths, realPath(f))
 		}
@@ -155,9 +169,9 @@ func (c Consent) confirm(e *apply.Env, outside outsideFiles, preview bool) error
 	}
 	return &apply.Failure{
 		Kind:    apply.BadInput,
-		Err:     errors.New("nothing was uploaded, because the project needs files from outside its directory"),
+		Err:     errors.New(why.problem),
 		Details: lines,
-		Hint:    "if the cluster may have them, add " + strings.Join(options, " "),
+		Hint:    why.ifFine + ", add " + strings.Join(options, " "),
 	}
 }
 

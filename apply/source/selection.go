@@ -282,25 +282,20 @@ func (f *Files) ChangeProfiles(former []string) error {
 	return nil
 }
 
-// ChoiceAsFlags returns the flags with which a command at the top of a checkout reads the same files and profiles as the brain has.
-// Each begins with a space.
-func (f *Files) ChoiceAsFlags() (flags string) {
-	top := f.Source.Repository
-	areDefault := slices.Equal(f.paths, ComposeFilesIn(top))
-	for _, file := range f.paths {
-		if name, err := filepath.Rel(top, file); err == nil && !areDefault && f.Source.Generated == "" {
-			flags += " -f " + apply.ShellWord(filepath.ToSlash(name))
-		}
-	}
-
-	profiles := f.Source.Profiles
-	if len(profiles) == 0 && f.Compose.Files != nil {
-		profiles = strings.Fields(strings.ReplaceAll(f.Compose.Files.Env["COMPOSE_PROFILES"], ",", " "))
-	}
-	for _, profile := range profiles {
-		flags += " --profile " + apply.ShellWord(profile)
+// SelectionFlags returns the flags of 'ltc deploy' that make a change, quoted for a shell.
+func SelectionFlags(change app.SelectionChange) (flags []string) {
+	for _, option := range change.Options() {
+		name, value, _ := strings.Cut(option, "=")
+		flags = append(flags, "--"+name+"="+apply.ShellWord(value))
 	}
 	return flags
+}
+
+// DeployCommand returns the command that repeats a deploy on the brain at the top of a checkout. A new choice only stays once a deploy has
+// succeeded, so the command has it, too.
+func DeployCommand(d app.Release, former app.Selection) string {
+	words := []string{"ltc deploy --project", d.Project, "--name", d.Name}
+	return strings.Join(append(words, SelectionFlags(d.Selection.ChangeFrom(former))...), " ")
 }
 
 // composeFilesOf returns the paths in the variable COMPOSE_FILE.

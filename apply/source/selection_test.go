@@ -160,3 +160,21 @@ func TestServicesOfDroppedProfilesAreOrphans(t *testing.T) {
 		}
 	}
 }
+
+func TestDeployCommandRepeatsOnlyANewChoice(t *testing.T) {
+	former := app.Selection{Path: "api", Files: []string{"a.yml"}, Profiles: []string{"jobs"}}
+	for want, chosen := range map[string]app.Selection{
+		"":                               former,
+		` --file=a.yml --file="b c.yml"`: {Path: "api", Files: []string{"a.yml", "b c.yml"}, Profiles: []string{"jobs"}},
+		" --profile= --target=prod":      {Path: "api", Files: []string{"a.yml"}, Target: "prod"},
+		" --path= --file= --profile=":    {},
+	} {
+		got := DeployCommand(app.Release{Project: "shop", Name: "web", Selection: chosen}, former)
+		if got != "ltc deploy --project shop --name web"+want {
+			t.Errorf("for %s: got %s", chosen, got)
+		}
+		if after := former.With(chosen.ChangeFrom(former)); !after.Equal(chosen) {
+			t.Errorf("the change to %s gives %s", chosen, after)
+		}
+	}
+}

@@ -150,7 +150,7 @@ func (u *upCmd) registerLoadFlags(cmd *cobra.Command) {
 		"don't ask before changing a project that was applied from another directory, uploading more than 100 MB of files, "+
 			"or turning directories into volumes")
 	fl.BoolVar(&u.yes, "force", false, "the same as --yes")
-	u.files.registerLeaveData(cmd)
+	leaveDataFlag(cmd, &u.files.LeaveData)
 }
 
 // registerStartFlags adds the flags that only up has.

@@ -53,6 +53,7 @@ devices, use 'compose up' instead.`,
 	selectionFlags(cmd, &d.selection)
 	fl.BoolVar(&d.reset, "reset", false, resetHelp)
 	rehearseFlag(cmd, &d.rehearse)
+	leaveDataFlag(cmd, &d.leaveData)
 	fl.BoolVar(&d.noWait, "no-wait", false, "return once the files are uploaded")
 	fl.BoolVar(&d.yes, "force", false, "replace newer commits and apps from other directories, and do without the values in ignored env files")
 	cmdutil.AdviseOnFlags(cmd, "image i", "'ltc create APP IMAGE' runs an image, and 'ltc update APP --image IMAGE' changes it")
@@ -75,6 +76,7 @@ type deployCmd struct {
 
 	name, dir          string
 	selection          app.SelectionChange
+	leaveData          []string
 	reset, noWait, yes bool
 	rehearse           *bool
 }
@@ -92,6 +94,7 @@ func (d *deployCmd) run(ctx context.Context) error {
 	}
 
 	upload.Name = to.String()
+	upload.LeaveData = d.leaveData
 	upload.Compose = files.IsCompose
 	if !d.yes {
 		upload.IgnoredEnv = files.IgnoredEnv()
@@ -321,9 +324,9 @@ func (d *deployCmd) argumentsAs(name, project string) string {
 	} else if d.dir != "." {
 		words = append(words, apply.ShellWord(d.dir))
 	}
-	for _, option := range d.selection.Options() {
-		flag, value, _ := strings.Cut(option, "=")
-		words = append(words, "--"+flag+"="+apply.ShellWord(value))
+	words = append(words, source.SelectionFlags(d.selection)...)
+	for _, name := range d.leaveData {
+		words = append(words, "--leave-data", apply.ShellWord(name))
 	}
 	if d.reset {
 		words = append(words, "--reset")

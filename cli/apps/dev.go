@@ -46,6 +46,7 @@ before it gets keys and URLs that still have production's values. The exit code 
 	cmd.Flags().StringVarP(&d.app, "app", "a", "", "give the command the variables of the app `NAME` (default: the one with your code)")
 	cmd.Flags().BoolVarP(&d.yes, "yes", "y", false, "don't ask before the command gets production's keys or another editor's values")
 	d.files.registerAllowUpload(cmd.Flags())
+	cmd.Flag("allow-upload").Usage = "don't ask before uploading `PATH`, which Git ignores or is outside the project; may be repeated"
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, command []string) error {
 		d.brain = c
 		d.command = command

@@ -36,7 +36,7 @@ func (f *fileFlags) register(cmd *cobra.Command) {
 	cmd.Flags().StringArrayVarP(&f.Paths, "file", "f", nil,
 		"read apps from `FILE`, a directory, or a Compose file; - is standard input; may be repeated")
 	cmd.Flags().BoolVar(&f.SkipUnsupported, "skip-unsupported", false, "ignore parts of a Compose file that aren't supported")
-	f.registerLeaveData(cmd)
+	leaveDataFlag(cmd, &f.LeaveData)
 	f.registerAllowUpload(cmd.Flags())
 }
 
@@ -44,8 +44,8 @@ func (f *fileFlags) registerAllowUpload(fl *pflag.FlagSet) {
 	fl.StringArrayVar(&f.Consent.Allowed, "allow-upload", nil, "don't ask before uploading `PATH` from outside the project; may be repeated")
 }
 
-func (f *fileFlags) registerLeaveData(cmd *cobra.Command) {
-	cmd.Flags().StringArrayVar(&f.LeaveData, "leave-data", nil,
+func leaveDataFlag(cmd *cobra.Command, names *[]string) {
+	cmd.Flags().StringArrayVar(names, "leave-data", nil,
 		"let apps continue without the data in the directory or volume `NAME`, which isn't deleted; may be repeated")
 }
 

@@ -104,15 +104,15 @@ func (r *Runner) standingSelection(d app.Release) app.Selection {
 	return s
 }
 
-// selectFiles sets d.Selection, and returns the profiles so far. It's called again in the turn of d, when the earlier deploys have ended.
-func (r *Runner) selectFiles(d *app.Release, change app.SelectionChange) (formerProfiles []string, _ error) {
-	before := r.standingSelection(*d)
+// selectFiles sets d.Selection, and returns the one so far. It's called again in the turn of d, when the earlier deploys have ended.
+func (r *Runner) selectFiles(d *app.Release, change app.SelectionChange) (before app.Selection, _ error) {
+	before = r.standingSelection(*d)
 	after := before.With(change)
 	if err := after.Validate(); err != nil {
-		return nil, err
+		return before, err
 	}
 	d.Selection = after
-	return before.Profiles, nil
+	return before, nil
 }
 
 // CheckNew implements server.Deploys.

@@ -336,6 +336,8 @@ func (c *child) prepare(ctx context.Context) (*plan.Deployment, error) {
 		Set:            d.Name,
 		Host:           string(d.Trigger),
 		Blanks:         c.Blanks,
+		LeaveData:      c.LeaveData,
+		DeployCommand:  source.DeployCommand(d, c.FormerSelection),
 	})
 
 	switch {
@@ -378,7 +380,7 @@ func (c *child) prepare(ctx context.Context) (*plan.Deployment, error) {
 		return nil, err
 	}
 
-	if err := files.ChangeProfiles(c.FormerProfiles); err != nil {
+	if err := files.ChangeProfiles(c.FormerSelection.Profiles); err != nil {
 		return nil, err
 	}
 	if err := files.UseImages(pinned); err != nil {

@@ -73,8 +73,8 @@ type Request struct {
 	// has ended.
 	Tar func(ctx context.Context, w io.Writer) error
 
-	Select         app.SelectionChange // which of these files to deploy, if the trigger selects
-	formerProfiles []string            // of the set's last Selection; set in the deploy's turn
+	Select          app.SelectionChange // which of these files to deploy, if the trigger selects
+	formerSelection app.Selection       // of the set; set in the deploy's turn
 
 	Variables    app.VariablesChange // to the project's variables; stored if the deploy succeeds
 	storedSource *app.ReleaseSource  // deployed in place of the files; set in the deploy's turn
@@ -84,6 +84,8 @@ type Request struct {
 	Prune bool // remove the apps of the set that are in no file, but not their volumes
 	Force bool // deploy the files even if that undoes a rollback
 	Reset bool // see plan.Options
+
+	LeaveData []string // see source.Source
 
 	Rehearse *bool // see apply.Env
 }
@@ -317,7 +319,7 @@ func (r *Runner) deploy(ctx context.Context, req Request, l *runningRelease) {
 		return
 	}
 
-	if req.formerProfiles, err = r.selectFiles(&d, req.Select); err != nil {
+	if req.formerSelection, err = r.selectFiles(&d, req.Select); err != nil {
 		r.finish(l, err)
 		return
 	}
@@ -420,7 +422,7 @@ func (r *Runner) Plan(ctx context.Context, req Request) (app.DeployPlan, error) 
 	}
 	defer release()
 
-	req.formerProfiles = r.standingSelection(d).Profiles
+	req.formerSelection = r.standingSelection(d)
 	res, err := r.runChild(ctx, d, req, io.Discard, true)
 	if errors.Is(err, app.ErrInvalid) {
 		return app.DeployPlan{Error: err.Error()}, nil

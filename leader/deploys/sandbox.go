@@ -47,17 +47,18 @@ const resultPath = "/deploy/result"
 // A job is the order that the child reads from standard input. The child stops when that input is closed. The files
 // come as file descriptor 3.
 type job struct {
-	Deploy         app.Release
-	FormerProfiles []string          // see Request
-	Images         map[string]string // see Request
-	NoFiles        bool
-	Variables      app.ProjectVariables
-	StoredSource   *app.ReleaseSource // see Request.again
-	Prune, Preview bool
-	Reset          bool
-	Rehearse       *bool
-	Hold           hold
-	Blanks         source.Blanks
+	Deploy          app.Release
+	FormerSelection app.Selection     // see Request
+	LeaveData       []string          // see Request
+	Images          map[string]string // see Request
+	NoFiles         bool
+	Variables       app.ProjectVariables
+	StoredSource    *app.ReleaseSource // see Request.again
+	Prune, Preview  bool
+	Reset           bool
+	Rehearse        *bool
+	Hold            hold
+	Blanks          source.Blanks
 }
 
 // A result is the child's final report.
@@ -137,8 +138,9 @@ func (r *Runner) runChild(ctx context.Context, d app.Release, req Request, out i
 		Preview:      preview,
 		Hold:         r.holdFor(d, req),
 		Blanks:       req.Blanks,
+		LeaveData:    req.LeaveData,
 	}
-	j.FormerProfiles = req.formerProfiles
+	j.FormerSelection = req.formerSelection
 	err = runProcess(ctx, root, j, files, out)
 	cause := context.Cause(ctx)
 	cancel(nil)

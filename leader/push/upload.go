@@ -21,6 +21,7 @@ func (s *Server) Upload(ctx context.Context, user string, r api.DeployUpload, fi
 	request := s.request(c, s.deployed(c.target, c.allowed).Project, r.Compose)
 	request.Select = r.Select
 	request.Reset = r.Reset
+	request.LeaveData = r.LeaveData
 	request.Rehearse = r.Rehearse
 	request.Subject = "uploaded by ltc deploy"
 	request.Checkout = r.Checkout
