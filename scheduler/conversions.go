@@ -21,8 +21,11 @@ func (s *Scheduler) checkConversions(a *app.App) error {
 
 	before := s.apps[a.Name]
 	starts := before.DesiredInstances() == 0 && a.DesiredInstances() > 0
+	getsFirstContainers := before.PlacedInstances() == 0 && a.PlacedInstances() > 0
 	switch {
-	case starts || !slices.Equal(before.Volumes, a.Volumes):
+	case before.Name == "" && a.Stopped && a.PlacedInstances() == 0: // a fork that comes back has its apps before it has its data
+		return nil
+	case starts || getsFirstContainers || !slices.Equal(before.Volumes, a.Volumes):
 		return s.checkDataIsCurrent(a)
 	case a.Revision != before.Revision || a.PlacedInstances() > before.PlacedInstances(): // even stopped containers get their volumes
 		return s.checkMoves(a)

@@ -58,6 +58,21 @@ func testReturnAtTheQuota(t *testing.T, second app.Volume) {
 	c.Wait("only the four volumes are left", func() bool { return len(must(c.VolumesWithDeleted(t.Context()))(t)) == 4 })
 }
 
+func TestAForkComesBackWithAConvertedDirectory(t *testing.T) {
+	clustertest.Virtual(t, func(t *testing.T) {
+		c := newForkableShop(t)
+		must(0, c.update("web.shop", func(a *app.App) { a.Volumes[0].ComposeName = app.Conversion{Name: "./data"}.ComposeName() }))(t)
+		time.Sleep(time.Minute)
+		c.fork("pilot")
+		c.write("pilot", "work")
+		c.remove("pilot")
+
+		bringBack(t, c.Client)
+		c.WaitRunning("web.pilot", 1)
+		c.expectRows("pilot", "work")
+	})
+}
+
 func TestAForkKeepsTheDataThatHasNotComeBackYet(t *testing.T) {
 	clustertest.Virtual(t, func(t *testing.T) {
 		c := newRemovedForkAtTheQuota(t, writtenVolume)

@@ -41,7 +41,7 @@ func (r *run) reviveFork(string) error {
 	if j < 0 {
 		return violated(noWayBack, "the list of kept data lacks %s of the removed fork", volumes[i].VolumeKey)
 	}
-	if err := mustSucceed(r.sh("ltc %s", strings.Join(kept[j].WayBack.Command, " "))); err != nil {
+	if err := mustSucceed(r.sh("ltc %s || { ltc fork show %s; exit 1; }", strings.Join(kept[j].WayBack.Command, " "), name)); err != nil {
 		return err
 	}
 
