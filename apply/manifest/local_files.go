@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -65,8 +66,7 @@ func (s Spec) LocalFiles() (all []LocalFile) {
 
 // LocalFiles returns the files that are read to build an app's image and any images that the build depends on.
 func (b *Build) LocalFiles(forApp string) (all []LocalFile) {
-	for builds, i := []*Build{b}, 0; i < len(builds); i++ {
-		b := builds[i]
+	for _, b := range b.withNeeded() {
 		for _, dir := range append([]string{b.Dir}, slices.Sorted(maps.Values(b.Dirs))...) {
 			all = append(all, LocalFile{Path: dir, Use: "uploaded to build " + forApp})
 		}
@@ -77,15 +77,32 @@ func (b *Build) LocalFiles(forApp string) (all []LocalFile) {
 		if file := b.OutsideDockerfile(); file != "" {
 			all = append(all, LocalFile{Path: file, Use: "uploaded to build " + forApp})
 		}
-
-		for _, name := range slices.Sorted(maps.Keys(b.Needs)) {
-			if !slices.Contains(builds, b.Needs[name]) {
-				builds = append(builds, b.Needs[name])
-			}
-		}
 	}
 
 	return all
+}
+
+// Dockerfiles returns the Dockerfiles of an app's build, and of the builds that it depends on.
+func (b *Build) Dockerfiles(forApp string) (all []LocalFile) {
+	for _, b := range b.withNeeded() {
+		name := filepath.Join(b.Dir, filepath.FromSlash(WithDockerfile(b.Build, b.Dir).DockerfilePath()))
+		all = append(all, LocalFile{Path: cmp.Or(b.OutsideDockerfile(), name), Use: "uploaded to build " + forApp})
+	}
+	return all
+}
+
+// withNeeded returns b and all builds that it depends on.
+func (b *Build) withNeeded() []*Build {
+	builds := []*Build{b}
+	for i := 0; i < len(builds); i++ {
+		needs := builds[i].Needs
+		for _, name := range slices.Sorted(maps.Keys(needs)) {
+			if !slices.Contains(builds, needs[name]) {
+				builds = append(builds, needs[name])
+			}
+		}
+	}
+	return builds
 }
 
 // Outside returns the files that exist and are outside dir, either by their path or because of symbolic links. Each is

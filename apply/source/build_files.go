@@ -19,14 +19,14 @@ import (
 	"lattice/internal/usertext"
 )
 
-// chooseForBuildpacks leaves out what .cfignore lists, or without that file what Git would. isChosen is as in openBuildContext.
-func (s *BuildContext) chooseForBuildpacks(isChosen bool) error {
+// chooseForBuildpacks leaves out what .cfignore lists, or without that file what Git would.
+func (s *BuildContext) chooseForBuildpacks() error {
 	s.ignore, _ = patternmatcher.New([]string{"**/.cfignore"}) // the pattern is valid
 
 	content, _, err := s.readText(".cfignore")
 	isMissing := errors.Is(err, fs.ErrNotExist)
 	switch {
-	case isMissing && !isChosen:
+	case isMissing && !s.isChosen:
 		s.files, err = gitfiles.Open(s.reader, s.Dir)
 	case isMissing || err == nil:
 		s.files, err = gitfiles.ForPatterns(filepath.Join(s.Dir, ".cfignore"), content)
@@ -96,11 +96,11 @@ func (s *BuildContext) readDockerfile(b app.Build) error {
 
 	file := b.DockerfilePath()
 	if _, err := safefs.Inspect(filepath.Join(s.Dir, filepath.FromSlash(file))); err != nil {
-		return &apply.Failure{
-			Kind: apply.BadFile,
-			Err:  fmt.Errorf("there is no %s in %s", file, s.Dir),
-			Hint: "choose another file with --file, or use buildpacks with --builder IMAGE",
+		hint := "choose another file with --file, or use buildpacks with --builder IMAGE"
+		if s.isChosen {
+			hint = "correct its name; or if Git ignores it, add it with 'git add --force'"
 		}
+		return &apply.Failure{Kind: apply.BadFile, Err: fmt.Errorf("there is no %s in %s", file, s.Dir), Hint: hint}
 	}
 
 	content, isTranscoded, err := s.readText(file)

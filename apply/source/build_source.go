@@ -25,6 +25,7 @@ import (
 type BuildContext struct {
 	reader   *safefs.Reader
 	Dir      string
+	isChosen bool // see openBuildContext
 	ignore   *patternmatcher.PatternMatcher
 	included []string         // files that are included regardless of ignore
 	files    *gitfiles.Filter // only for buildpacks, in addition to ignore
@@ -54,9 +55,9 @@ func openBuildContext(reader *safefs.Reader, dir string, b app.Build, isChosen b
 		return nil, apply.Fail(apply.BadFile, fmt.Errorf("%s is a file: pass the directory that contains it", dir))
 	}
 
-	s := &BuildContext{reader: reader, Dir: dir}
+	s := &BuildContext{reader: reader, Dir: dir, isChosen: isChosen}
 	if b.Builder != "" {
-		err = s.chooseForBuildpacks(isChosen)
+		err = s.chooseForBuildpacks()
 	} else {
 		err = s.chooseForDockerfile(manifest.WithDockerfile(b, dir))
 	}

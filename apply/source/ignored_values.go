@@ -11,8 +11,9 @@ import (
 	"lattice/internal/printable"
 )
 
-// Copies and builds simply do without what Git ignores. A service can't do without an env file, a secret or an override file, and those
-// are where developers keep their own keys. So they need consent before they go to a fork that other editors can enter.
+// Copies and builds simply do without what Git ignores. A service can't do without an env file, a secret, an override file or its
+// Dockerfile, and those are where developers keep their own keys. So they need consent before they go to a fork that other editors can
+// enter.
 
 var isIgnored = doubt{
 	about: func(f manifest.LocalFile) string {
@@ -20,7 +21,18 @@ var isIgnored = doubt{
 			localpath.FromHere(f.Path), f.Use))
 	},
 	problem: "nothing was uploaded, because the project needs files that Git ignores",
-	ifFine:  "move your own keys out of them; or if other editors may read them",
+	ifFine:  "move them away, or your own keys out of them; or if other editors may read them",
+}
+
+// noteValues records the files that apps in dir can't do without. read has those that were read to describe the apps.
+func (f *Files) noteValues(dir string, specs []manifest.Spec, read []manifest.LocalFile) {
+	read = slices.Clone(read)
+	for _, s := range specs {
+		if s.Build != nil {
+			read = append(read, s.Build.Dockerfiles(s.App.Name)...)
+		}
+	}
+	f.withValues = append(f.withValues, outsideFiles{dir, read})
 }
 
 // confirmIgnored is ConfirmUploads for the files that the GitChoice of e leaves out, but whose values would reach the cluster.

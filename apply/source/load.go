@@ -401,7 +401,7 @@ func (d *Files) addSpecs(specs []manifest.Spec, dir string, local []manifest.Loc
 		return d.addStoredSpecs(specs, dir)
 	}
 
-	d.withValues = append(d.withValues, outsideFiles{dir, slices.Clone(local)})
+	d.noteValues(dir, specs, local)
 	for _, s := range specs {
 		local = append(local, s.LocalFiles()...)
 		d.keepInputs(s, dir)

@@ -79,7 +79,8 @@ type devCmd struct {
 	selection app.Selection   // of the parent
 	selected  source.Selected // only if a source is needed
 
-	fork app.ForkStatus // set by enter
+	fork       app.ForkStatus // set by enter
+	isWatching bool           // the first deploy has ended
 }
 
 // locate finds the directory with the project's files, and the project. needsSource refuses a directory without anything to deploy.
@@ -239,6 +240,7 @@ func (d *devCmd) watch(ctx context.Context) error {
 	dev := d.development(d.st)
 	var shown []string
 	dev.Done = func(err error) {
+		d.isWatching = true
 		if err != nil {
 			d.st.PrintError(err)
 			d.st.Info("Waiting for the next change.")
@@ -283,6 +285,9 @@ func (d *devCmd) load(ctx context.Context, st *cmdutil.Streams) (*source.Files, 
 	}
 	inFork := *st
 	inFork.Project = d.fork.Name
+	if d.isWatching { // a question about an upload would take for its answer what was typed at any time before
+		inFork.In = strings.NewReader("")
+	}
 	return files.load(ctx, &inFork)
 }
 
@@ -348,7 +353,7 @@ func (d *devCmd) streamLogs(ctx context.Context) {
 		if isOfDeploy[container] {
 			return nil
 		}
-		return show(l)
+		return cmdutil.BetweenQuestions(func() error { return show(l) })
 	}
 	if err := t.Follow(ctx); err != nil && ctx.Err() == nil {
 		d.st.Warn("the logs of %s have ended: %v", d.fork.Name, err)

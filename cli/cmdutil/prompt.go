@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"sync"
 	"unicode/utf8"
 
 	"lattice/app"
@@ -21,8 +22,21 @@ func (st *Streams) CanPrompt() bool {
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
+// asking is held while a question is on the terminal.
+var asking sync.Mutex
+
+// BetweenQuestions calls print once no question waits for its answer. Output from the background would scroll the question away.
+func BetweenQuestions(print func() error) error {
+	asking.Lock()
+	defer asking.Unlock()
+	return print()
+}
+
 // Confirm asks the user a yes-or-no question. Anything but y and yes is a no.
 func (st *Streams) Confirm(question string) bool {
+	asking.Lock()
+	defer asking.Unlock()
+
 	fmt.Fprintf(st.Err, "%s [y/N] ", question)
 	answer, _ := bufio.NewReader(st.In).ReadString('\n') // no answer is a no
 	answer = strings.ToLower(strings.TrimSpace(answer))

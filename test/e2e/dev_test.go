@@ -67,6 +67,7 @@ func TestDev(t *testing.T) {
 		has(h.t, out, "would reach production at once")
 		has(h.t, h.script(dir, advice), "dev-admin-live", "has run")
 	}))
+	t.Run("values that Git ignores", brain.on((*host).developWithIgnoredValues))
 	t.Run("command before the first deploy", brain.on(func(h *host) {
 		dir := h.folder("early", map[string]string{"Dockerfile": devDockerfile, "Procfile": "web: " + devServer})
 		h.script(dir, "ltc database create db postgres --project early; ltc database bind web db --project early")
@@ -107,6 +108,30 @@ func TestDev(t *testing.T) {
 			}
 			has(h.t, h.script(dir, "ltc deploy --no-wait"), "to the project "+name+",")
 		}))
+	}
+}
+
+// developWithIgnoredValues agrees to upload one file, and has typed a y long before a second one appears.
+func (h *host) developWithIgnoredValues() {
+	dir := h.folder("private", map[string]string{
+		"compose.yaml": "services: {web: {image: cluster/box:1, command: " + devServer +
+			", stop_signal: SIGKILL, env_file: [first.env, {path: second.env, required: false}]}}",
+		".gitignore": "*.env",
+		"first.env":  "FIRST=1",
+	})
+	cmd := h.command(h.binary, "dev")
+	cmd.Dir = dir
+	x := inTerminal(h.t, cmd, 200, 40)
+	x.expect("Git ignores first.env")
+	x.say("y\n")
+	x.expect("Up to date")
+
+	x.say("y\n")
+	h.script(dir, "echo SECOND=2 >second.env")
+	x.expect("--allow-upload " + filepath.Join(dir, "second.env"))
+	env := h.ltc("exec", "web.dev-admin-private", "--", "/bin/busybox", "env")
+	if !strings.Contains(env, "FIRST=1") || strings.Contains(env, "SECOND") {
+		h.t.Errorf("the fork has the variables:\n%s", env)
 	}
 }
 
