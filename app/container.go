@@ -144,9 +144,29 @@ func (a *App) DetachesVolumes() bool {
 	return a.Compose && !ReleaseTrigger(way).Selects() && ReleaseTrigger(way) != TriggerAPI
 }
 
+func (v StoredVolume) detachedSuffix() string { return "-" + DeriveGUID(v.ID)[:8] }
+
+// IsDetached reports whether v is an anonymous volume that no container will get, because its own was removed.
+func (v StoredVolume) IsDetached() bool {
+	name, _ := SplitName(v.App)
+	return v.IsAnonymous() && v.Replaced == nil && strings.HasSuffix(name, v.detachedSuffix())
+}
+
+// FormerPlace returns the name to which v can go back: the one that a restore, a deletion or the removal of its container has taken from
+// it. It returns nil if there is none, or if Detached may have cut that name short.
+func (v StoredVolume) FormerPlace() *ReplacedVolume {
+	name, project := SplitName(v.App)
+	if !v.IsDetached() || len(name) == MaxNameBytes {
+		return v.Replaced
+	}
+
+	v.App = JoinName(strings.TrimSuffix(name, v.detachedSuffix()), project)
+	return &ReplacedVolume{Volume: v.VolumeKey}
+}
+
 // Detached returns v under a key that no app has, so that the data is kept and the next container gets a new volume.
 func (v StoredVolume) Detached() StoredVolume {
-	suffix := "-" + DeriveGUID(v.ID)[:8]
+	suffix := v.detachedSuffix()
 	withSuffix := func(name string) string { return name[:min(len(name), MaxNameBytes-len(suffix))] + suffix }
 
 	if v.IsShared() {

@@ -46,7 +46,7 @@ func (v StoredVolume) SoftDeleted(d Deletion, now time.Time) StoredVolume {
 	// 'down --volumes' removes a service first, which detaches its anonymous volumes.
 	if v.IsAnonymous() && v.Replaced == nil {
 		name, project := SplitName(v.App)
-		v.App = JoinName(strings.TrimSuffix(name, "-"+DeriveGUID(v.ID)[:8]), project)
+		v.App = JoinName(strings.TrimSuffix(name, v.detachedSuffix()), project)
 	}
 
 	// Its name differs from the one that a restore would give it, so that its cell can tell a restored brain whether it's deleted.

@@ -128,7 +128,10 @@ func keptVolume(v VolumeStatus, db *Database) KeptData {
 		if len(db.Kept) > 0 && db.Kept[0].Volume != v.Name {
 			k.WayBack = NewRemedy("returns to it", "database", "rollback", v.App, "--to", v.Name)
 		}
-	case v.IsAnonymous():
+	case v.FormerPlace() != nil:
+		k.Origin = KeptByRemoval
+		k.WayBack = NewRemedy("puts it back", "volume", "restore", "--undo", name)
+	case v.IsDetached():
 		k.Origin = KeptByRemoval
 		k.WayBack = NewRemedy("makes a backup, which can be restored as any volume", "volume", "backup", name)
 	default:

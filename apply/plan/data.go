@@ -3,6 +3,7 @@ package plan
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -112,14 +113,20 @@ func (d *Deployment) howToLeave(names []string) string {
 		flags = append(flags, "--leave-data "+apply.ShellWord(name))
 	}
 
+	src := d.Files.Source
 	options := strings.Join(flags, " ")
 	switch {
 	case d.Files.IsStored():
 		return "add --no-deploy, then deploy the files with ltc, and add " + options
-	case d.Files.Source.DeployCommand != "":
-		return fmt.Sprintf("run '%s %s' at the top of a checkout", d.Files.Source.DeployCommand, options)
+	case src.DeployCommand == "":
+		return "add " + options
 	}
-	return "add " + options
+
+	how := fmt.Sprintf("run '%s %s' at the top of a checkout", src.DeployCommand, options)
+	if app.ReleaseTrigger(src.Host) == app.TriggerGit { // a commit that has failed isn't tried again by itself
+		how += fmt.Sprintf(", and then 'ltc repository sync %s --force'", src.Project)
+	}
+	return how
 }
 
 // formerData is the data that a service previously mounted at a path.
@@ -165,7 +172,7 @@ func (d *Deployment) dataBefore(s Step, state apply.State) (all []formerData) {
 		}
 	}
 	for _, other := range state.Apps {
-		if d.Files.IsOrphan(other) && !other.App.Origin.OneOff && looksRenamed(other.App, s.Want) {
+		if d.Files.IsOrphan(other) && !other.App.Origin.OneOff && (looksRenamed(other.App, s.Want) || d.replacesBuild(other.App, s)) {
 			add(other.App)
 		}
 	}
@@ -180,6 +187,14 @@ func looksRenamed(old, a app.App) bool {
 		return v.IsNamed() && i >= 0 && a.Volumes[i].Source == v.Source && !v.Shared
 	})
 	return app.ProjectOf(old.Name) == app.ProjectOf(a.Name) && (sameVolume || repositoryOf(old) == repositoryOf(a))
+}
+
+// replacesBuild reports whether a built service is removed while a step creates another. Their images have different names, and often
+// different code, so nothing else shows a new name for a service whose volumes only its image declares.
+func (d *Deployment) replacesBuild(old app.App, s Step) bool {
+	isBuilt := slices.ContainsFunc(d.Files.Specs, func(spec manifest.Spec) bool { return spec.App.Name == s.App && spec.Build != nil })
+	wasBuilt := apply.IsBuildOf(old, repositoryOf(old))
+	return d.Options.Prune && isBuilt && wasBuilt && app.ProjectOf(old.Name) == app.ProjectOf(s.App)
 }
 
 // repositoryOf returns the image of an app without its tag and digest.
@@ -303,34 +318,25 @@ func (d *Deployment) unusedData(state apply.State) (unused []app.Data) {
 	return unused
 }
 
-// An OrphanedVolume is an anonymous volume from before its service was removed.
-type OrphanedVolume struct {
-	Kept app.VolumeKey
-	New  app.Data // what the service gets in its place
-}
-
-// OrphanedVolumes returns the anonymous volumes of services that come back without them. Users of the compose commands expect that from
-// Docker, and get none.
-func (d *Deployment) OrphanedVolumes(state apply.State) (all []OrphanedVolume) {
+// OrphanedVolumes returns the anonymous volumes of services that come back without them, the newest for each path. Users of the compose
+// commands expect that from Docker, and get none.
+func (d *Deployment) OrphanedVolumes(state apply.State) []app.StoredVolume {
+	comesBack := map[string]bool{}
 	for _, s := range d.Steps {
-		if s.Action != Create || d.Files.Source.AsCompose {
+		comesBack[s.App] = s.Action == Create && !d.Files.Source.AsCompose
+	}
+
+	newest := map[app.VolumeKey]app.StoredVolume{}
+	for _, v := range state.Volumes {
+		place := v.FormerPlace()
+		if !v.IsDetached() || place == nil || !comesBack[place.Volume.App] || apply.FindVolume(state.Volumes, place.Volume).ID != "" {
 			continue
 		}
-
-		removed := state.Project(app.ProjectOf(s.App)).RemovedApp(s.App)
-		for _, data := range dataAfter(s, removed, 0) {
-			if data.Kind != app.DataVolume || !data.Volume.IsAnonymous() || apply.FindVolume(state.Volumes, data.Volume).ID != "" {
-				continue
-			}
-			for _, v := range state.Volumes {
-				detached := app.StoredVolume{ID: v.ID, VolumeKey: data.Volume}.Detached()
-				if v.Replaced == nil && v.VolumeKey == detached.VolumeKey {
-					all = append(all, OrphanedVolume{v.VolumeKey, data})
-				}
-			}
+		if !v.CreatedAt.Before(newest[place.Volume].CreatedAt) {
+			newest[place.Volume] = v.StoredVolume
 		}
 	}
-	return all
+	return slices.SortedFunc(maps.Values(newest), func(a, b app.StoredVolume) int { return a.Compare(b.VolumeKey) })
 }
 
 // forgottenVolumes returns the named volumes of a Compose project that is down, if the deployment brings up all of its services.

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"lattice/app"
 	"lattice/apply"
@@ -23,6 +25,7 @@ type history struct {
 	t     *testing.T
 	leave []string
 	files []string // that the checkouts have
+	image string   // the attribute for it; empty: one that is pulled
 }
 
 func newHistory(t *testing.T) *history {
@@ -35,7 +38,7 @@ func (h *history) deploy(services string) string {
 	file := "volumes: {data: , other: , outside: {external: true}}\nservices:\n"
 	for service := range strings.SplitSeq(services, ", ") {
 		words := strings.Fields(service)
-		file += fmt.Sprintf("  %s: {image: box, volumes: [%s]}\n", words[0], strings.Join(words[1:], ", "))
+		file += fmt.Sprintf("  %s: {%s, volumes: [%s]}\n", words[0], cmp.Or(h.image, "image: box"), strings.Join(words[1:], ", "))
 	}
 
 	dir := filepath.Join(h.t.TempDir(), "shop")
@@ -74,7 +77,7 @@ func (h *history) deploy(services string) string {
 		result = append(result, "unused "+data.String())
 	}
 	for _, v := range orphaned {
-		result = append(result, "orphaned "+v.Kept.Name)
+		result = append(result, "orphaned "+v.Name)
 	}
 	return strings.Join(result, " ")
 }
@@ -376,4 +379,39 @@ func TestAServiceThatComesBackIsToldOfItsAnonymousVolume(t *testing.T) {
 	h.expect("other /anon", "path_anon")
 	h.expect("other /anon, jobs /anon", "path_anon path_anon orphaned path_anon")
 	h.expect("other /anon, jobs /anon", "path_anon path_anon")
+}
+
+func TestAServiceThatComesBackIsToldOfTheLastVolumeOfItsImage(t *testing.T) {
+	h := newHistory(t)
+	for i, id := range []string{"first", "last", "second"} {
+		key := app.VolumeKey{App: "db.shop", Name: "path_data"}
+		v := app.StoredVolume{ID: id, VolumeKey: key, CreatedAt: time.Unix([]int64{1, 3, 2}[i], 0)}
+		h.Volumes = append(h.Volumes, app.VolumeStatus{StoredVolume: v.Detached()})
+	}
+
+	d := Deployment{Files: &source.Files{}, Steps: []Step{{App: "db.shop", Action: Create}}}
+	if got := d.OrphanedVolumes(h.State); len(got) != 1 || got[0].ID != "last" {
+		t.Errorf("got %+v", got)
+	}
+	d.Files.Source.AsCompose = true
+	if got := d.OrphanedVolumes(h.State); len(got) > 0 {
+		t.Errorf("'compose up' is told of %+v", got)
+	}
+}
+
+func TestARenamedBuildKeepsTheVolumesOfItsImage(t *testing.T) {
+	const volume = "db.shop/path_data/0"
+	for image, want := range map[string]string{"build: .": "refused " + volume, "image: other": "unused volume " + volume} {
+		h := newHistory(t)
+		old := app.App{Name: "db.shop", Spec: app.Spec{Compose: true, Image: "cluster/shop/db@sha256:1", ImageVolumes: []string{"/data"}}}
+		old.ApplySet = "shop"
+		old.AppliedFrom = "push:/repository/shop"
+		h.store(old)
+
+		h.image = image
+		h.files = []string{"Dockerfile"}
+		if got := h.deploy("renamed"); got != want {
+			t.Errorf("with %s: got %q, want %q", image, got, want)
+		}
+	}
 }

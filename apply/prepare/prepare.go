@@ -193,9 +193,8 @@ func planAndReport(
 	}
 
 	for _, v := range d.OrphanedVolumes(state) {
-		e.Progress.Warn("%s comes back with an empty anonymous volume at %s; its earlier data is kept in %s: to use that, stop the service, "+
-			"and run '%[4]s volume backup %[3]s' and '%[4]s volume restore BACKUP --as %[5]s'",
-			v.New.Volume.App, v.New.Mount.Path, v.Kept, e.ProgramName(), v.New.Volume)
+		e.Progress.Warn("%s comes back without the data of its anonymous volume, as in Docker; '%s volume restore --undo %s' gives it back",
+			v.FormerPlace().Volume.App, e.ProgramName(), v.VolumeKey)
 	}
 
 	if err := checkNewMounts(ctx, e, d, state); err != nil {

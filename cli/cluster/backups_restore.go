@@ -175,7 +175,7 @@ func undoRestore(ctx context.Context, st *cmdutil.Streams, names []string) error
 	for _, name := range names {
 		i := slices.IndexFunc(all, func(v app.VolumeStatus) bool {
 			key := v.VolumeKey.String()
-			return v.IsSetAside() && !v.Removing && (v.ID == name || key == name || key == st.FullName(name))
+			return v.FormerPlace() != nil && len(v.Apps) == 0 && !v.Removing && (v.ID == name || key == name || key == st.FullName(name))
 		})
 		if i < 0 {
 			return &cmdutil.Failure{

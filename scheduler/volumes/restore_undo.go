@@ -45,6 +45,7 @@ func (vc *Controller) CheckRoomFor(swaps []Swap) error {
 func (vc *Controller) PlanUndoRestore(ids []string, targets map[string]app.VolumeKey) ([]Swap, error) {
 	all := vc.WithDeleted()
 	for i, v := range all {
+		all[i].Replaced = v.FormerPlace()
 		if key, hasTarget := targets[v.ID]; hasTarget && v.Replaced != nil {
 			all[i].Replaced = &app.ReplacedVolume{Volume: key, At: v.Replaced.At}
 		}
@@ -65,7 +66,7 @@ func planUndoRestore(all []app.VolumeStatus, ids []string) (swaps []Swap, err er
 		v := all[i]
 		switch {
 		case v.Replaced == nil:
-			return nil, app.WithRemedies(app.Invalid("volume %s wasn't replaced by a restore, or deleted", v.VolumeKey),
+			return nil, app.WithRemedies(app.Invalid("volume %s wasn't replaced or deleted", v.VolumeKey),
 				app.NewRemedy("shows those that were", "volume", "kept"))
 		case len(v.Apps) > 0:
 			return nil, app.Conflict("volume %s is mounted by %s: remove it from there first", v.VolumeKey, v.Apps[0])

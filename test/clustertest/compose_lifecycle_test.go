@@ -253,6 +253,40 @@ func testAnonymousVolumesBecomeOrphans(t *testing.T) {
 	want("removing it with its anonymous volume", "name:ORPHAN path:ORPHAN path:ORPHAN")
 }
 
+func TestADetachedVolumeGoesBack(t *testing.T) { clustertest.Virtual(t, testADetachedVolumeGoesBack) }
+
+func testADetachedVolumeGoesBack(t *testing.T) {
+	c := clustertest.NewWithCell(t)
+	ctx := t.Context()
+	spec := composeSpec("")
+	spec.Volumes = []app.Volume{{Source: app.PathVolume("/anonymous"), Path: "/anonymous"}}
+	inUse := func() string {
+		all := must(c.Volumes(ctx))(t)
+		return all[slices.IndexFunc(all, func(v app.VolumeStatus) bool { return v.App == "db.shop" })].ID
+	}
+
+	c.Create("db.shop", 1, spec)
+	first := inUse()
+	e := apply.Env{Brain: c.Client, Progress: apply.Silent{}}
+	must(0, control.RemoveServices(ctx, &e, []app.Status{c.Status("db.shop")}, nil, false))(t)
+	c.Create("db.shop", 1, spec)
+	second := inUse()
+
+	kept := must(c.KeptData(ctx))(t)
+	if len(kept) != 1 || !slices.Contains(kept[0].WayBack.Command, "--undo") || first == second {
+		t.Fatalf("got the kept data %+v", kept)
+	}
+	result := must(c.UndoRestore(ctx, first, api.VolumeUndoRequest{}))(t)
+	c.WaitRunning("db.shop", 1)
+	if inUse() != first || len(result.Kept) != 1 {
+		t.Errorf("the service has the volume %s, want %s; kept are %v", inUse(), first, result.Kept)
+	}
+	must(c.UndoRestore(ctx, second, api.VolumeUndoRequest{}))(t)
+	if inUse() != second {
+		t.Error("that can't be undone")
+	}
+}
+
 func TestServicesFromTheBrainKeepAnonymousVolumes(t *testing.T) {
 	clustertest.Virtual(t, testServicesFromTheBrainKeepAnonymousVolumes)
 }
