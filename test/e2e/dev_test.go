@@ -114,8 +114,8 @@ func TestDev(t *testing.T) {
 // developWithIgnoredValues agrees to upload one file, and has typed a y long before a second one appears.
 func (h *host) developWithIgnoredValues() {
 	dir := h.folder("private", map[string]string{
-		"compose.yaml": "services: {web: {image: cluster/box:1, command: " + devServer +
-			", stop_signal: SIGKILL, env_file: [first.env, {path: second.env, required: false}]}}",
+		"compose.yaml": "services: {web: {image: cluster/box:1, command: /bin/busybox sleep 1000, stop_signal: SIGKILL, " +
+			"env_file: [first.env, {path: second.env, required: false}]}}",
 		".gitignore": "*.env",
 		"first.env":  "FIRST=1",
 	})
