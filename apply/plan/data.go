@@ -193,7 +193,7 @@ func looksRenamed(old, a app.App) bool {
 // different code, so nothing else shows a new name for a service whose volumes only its image declares.
 func (d *Deployment) replacesBuild(old app.App, s Step) bool {
 	isBuilt := slices.ContainsFunc(d.Files.Specs, func(spec manifest.Spec) bool { return spec.App.Name == s.App && spec.Build != nil })
-	wasBuilt := apply.IsBuildOf(old, repositoryOf(old))
+	wasBuilt := apply.IsClusterImage(old.Image) && strings.Contains(old.Image, "@") // maybe for another service with the same build
 	return d.Options.Prune && isBuilt && wasBuilt && app.ProjectOf(old.Name) == app.ProjectOf(s.App)
 }
 

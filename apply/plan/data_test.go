@@ -403,7 +403,8 @@ func TestARenamedBuildKeepsTheVolumesOfItsImage(t *testing.T) {
 	const volume = "db.shop/path_data/0"
 	for image, want := range map[string]string{"build: .": "refused " + volume, "image: other": "unused volume " + volume} {
 		h := newHistory(t)
-		old := app.App{Name: "db.shop", Spec: app.Spec{Compose: true, Image: "cluster/shop/db@sha256:1", ImageVolumes: []string{"/data"}}}
+		old := app.App{Name: "db.shop", Spec: app.Spec{Compose: true, Image: "cluster/shop/web@sha256:1", ImageVolumes: []string{"/data"}}}
+		old.Origin.Image = "cluster/shop-db"
 		old.ApplySet = "shop"
 		old.AppliedFrom = "push:/repository/shop"
 		h.store(old)
