@@ -36,7 +36,7 @@ type Reader struct {
 // NewReader returns a Reader.
 func NewReader(from io.Reader) *Reader { return &Reader{from: from, buf: make([]byte, 1<<16)} }
 
-// Read returns the next packet.
+// Read returns the next packet. The error is only io.EOF if the stream ends between two packets.
 func (r *Reader) Read() (Packet, error) {
 	if _, err := io.ReadFull(r.from, r.buf[:4]); err != nil {
 		return Packet{}, err
@@ -53,6 +53,9 @@ func (r *Reader) Read() (Packet, error) {
 
 	data := r.buf[:n-4]
 	_, err = io.ReadFull(r.from, data)
+	if err == io.EOF {
+		err = io.ErrUnexpectedEOF
+	}
 	return Packet{Data: data}, err
 }
 
