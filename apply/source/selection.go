@@ -294,7 +294,7 @@ func SelectionFlags(change app.SelectionChange) (flags []string) {
 // DeployCommand returns the command that repeats a deploy on the brain at the top of a checkout. A new choice only stays once a deploy has
 // succeeded, so the command has it, too.
 func DeployCommand(d app.Release, former app.Selection) string {
-	words := []string{"ltc deploy --project", d.Project, "--name", d.Name}
+	words := []string{fmt.Sprintf("ltc deploy --project %s --name %s", d.Project, d.Name)}
 	return strings.Join(append(words, SelectionFlags(d.Selection.ChangeFrom(former))...), " ")
 }
 

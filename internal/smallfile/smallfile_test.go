@@ -16,10 +16,10 @@ func TestRead(t *testing.T) {
 		t.Errorf("a missing file: got %v", err)
 	}
 
-	if err := os.WriteFile(path, make([]byte, maxBytes), 0o600); err != nil {
+	if err := os.WriteFile(path, make([]byte, MaxBytes), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := Read(path); len(got) != maxBytes || err != nil {
+	if got, err := Read(path); len(got) != MaxBytes || err != nil {
 		t.Errorf("at the limit: got %d bytes and %v", len(got), err)
 	}
 
