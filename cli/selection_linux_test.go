@@ -118,7 +118,7 @@ volumes: {v: {}, w: {}}`)
 	const change = "ltc deploy site --project blog -f compose.yaml -f prod.yaml"
 	_, advice, _ := strings.Cut(u.run(in+"! "+change+" 2>&1"), "cache, run '")
 	advice, _, _ = strings.Cut(advice, "'")
-	if !strings.Contains(advice, "-f site/compose.yaml -f site/prod.yaml --profile jobs ") {
+	if !strings.Contains(advice, " --name front --file=compose.yaml --file=prod.yaml ") {
 		t.Fatalf("got the advice %q", advice)
 	}
 	u.says(in+advice, "exit 0")
