@@ -40,18 +40,23 @@ func (f *Files) confirmIgnored(e *apply.Env, preview bool) error {
 	choice := GitChoiceOf(e, f.Reader())
 	for _, read := range f.withValues {
 		ignored := outsideFiles{dir: resolve(read.dir)}
+		isAsked := map[string]bool{} // services share files, and each question reads Git's index
 		for _, file := range read.files {
 			if file.Path == ".env" && !f.takesFromDotEnv() {
 				continue
 			}
 
 			file.Path = resolve(localpath.Abs(file.Path, read.dir))
+			if isAsked[file.Path] {
+				continue
+			}
+			isAsked[file.Path] = true
+
 			p, err := choice.At(file.Path)
 			if err != nil {
 				return err
 			}
-			isNamed := slices.ContainsFunc(ignored.files, func(other manifest.LocalFile) bool { return other.Path == file.Path })
-			if p.IsIgnored() && localpath.IsFile(file.Path) && !isNamed {
+			if p.IsIgnored() && localpath.IsFile(file.Path) {
 				ignored.files = append(ignored.files, file)
 			}
 		}
