@@ -80,3 +80,22 @@ func FuzzProcessesSurviveFormat(f *testing.F) {
 		}
 	})
 }
+
+func TestWhatBuildpacksGet(t *testing.T) {
+	for text, want := range map[string]string{ // an empty result means the file as it is
+		"web: echo \"a #b\" # c\r\nworker: b": "",
+		"web: \"$HOME/a\" b":                  "",
+		"web: rake\n  db:migrate":             "web: rake db:migrate|",
+		"\ufeffweb: a":                        "web: a|",
+		"---\nweb: 'a $PORT'\nb: >\n  c\n  d\ne: f\n  g\nh: |\n  i\n  'j'\n": `b: c d|e: f g|h: eval $'i\n\'j\''|web: a $PORT|`,
+	} {
+		f, err := Parse([]byte(text))
+		got := ""
+		if !f.IsPlain {
+			got = strings.ReplaceAll(Format(f.Commands), "\n", "|")
+		}
+		if err != nil || got != want {
+			t.Errorf("%q: got %q and %v, want %q", text, got, err, want)
+		}
+	}
+}
