@@ -13,7 +13,7 @@ LONG_TEST_PACKAGES := $(VAGRANT_PACKAGES) debootstrap systemd-container nginx-li
 
 # Built once for all checkouts, and linked to build/: the buildpacks lifecycle, an
 # accessibility checker, Prettier and TypeScript from npm, a Debian with systemd, receivers for logs, an S3 server, database drivers,
-# and an older lattice to upgrade from. None of them is distributed with lattice.
+# and the older releases to upgrade from. None of them is distributed with lattice.
 CACHE     := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/lattice-test
 LIFECYCLE := $(CACHE)/lifecycle-0.21.18
 AXE       := $(CACHE)/axe-4.14.2
@@ -30,6 +30,10 @@ DRIVERS   := $(CACHE)/drivers-1
 PROMTOOL  := $(CACHE)/promtool
 NFPM      := $(CACHE)/nfpm-2.49.1
 OLDER     := $(CACHE)/base/c70caecc/bin/lattice
+
+# Every release, the oldest first, as in test/releases. Each takes minutes to build, so only the part that needs them waits for that.
+RELEASES := $(patsubst %,$(CACHE)/base/%/bin/lattice,d570e5d fea1320 8863a4f7 c70caecc cfe9aff1)
+RELEASES_FOR_PARTS := $(if $(filter upgrades,$(or $(PARTS),upgrades)),$(RELEASES))
 
 $(LIFECYCLE):
 	@echo "building the buildpacks lifecycle"
@@ -150,7 +154,7 @@ test-integration-deps: can-run build-deps
 .PHONY: test-long-deps
 test-long-deps: test-integration-deps
 	@tool/apt-install $(LONG_TEST_PACKAGES)
-	@$(MAKE) --silent --jobs=2 $(OLDER) $(AXE) $(MACHINE) $(FIREWALLS) $(NFPM) $(DRIVERS) $(S3_SERVER) $(GIT_SERVER) $(MORE_DATABASES) \
-	  $(NEW_RESTIC)
+	@$(MAKE) --silent --jobs=2 $(RELEASES_FOR_PARTS) $(AXE) $(MACHINE) $(FIREWALLS) $(NFPM) $(DRIVERS) $(S3_SERVER) $(GIT_SERVER) \
+	  $(MORE_DATABASES) $(NEW_RESTIC)
 	@ln -sfn $(DRIVERS) build/drivers
 	@ln -sfn $(AXE) build/axe && ln -sfn $(MACHINE) build/machine && ln -sfn $(FIREWALLS) build/firewalls && ln -sfn $(CACHE)/base build/base

@@ -13,6 +13,7 @@ import (
 	"lattice/app"
 	"lattice/internal/oomscore"
 	testlab "lattice/test/lab"
+	"lattice/test/releases"
 	"lattice/test/tier"
 )
 
@@ -100,7 +101,7 @@ func TestLeakSparesALargerProcess(t *testing.T) {
 	}
 }
 
-// The last release gave databases the same score as apps, and an upgrade doesn't restart them.
+// Version 0.3.0 gave databases the same score as apps, and an upgrade doesn't restart them.
 func TestUpgradeProtectsRunningDatabases(t *testing.T) {
 	tier.Long(t, "upgrades")
 	t.Parallel()
@@ -112,7 +113,7 @@ func TestUpgradeProtectsRunningDatabases(t *testing.T) {
 	l := newLab(t, "a")
 	h := l.host("a")
 	now := l.binary
-	l.binary = olderBinary(t)
+	l.binary = releaseBinary(t, releases.V03)
 	older := h.start("up")
 	h.waitReady(older)
 	h.bring("cluster/redis", redis)

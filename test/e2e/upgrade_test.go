@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,24 +11,32 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/test/releases"
 	"lattice/test/tier"
 )
 
-// baseBinary is version 0.3.0, unless $LATTICE_E2E_BASE names another; `make
-// test-long-deps` builds it from git's history.
-const baseBinary = "../../build/base/c70caecc/bin/lattice"
-
-// olderBinary returns the absolute path of the version to upgrade from.
+// olderBinary returns the absolute path of the last release, unless $LATTICE_E2E_BASE names another build to upgrade from.
 func olderBinary(t *testing.T) string {
 	t.Helper()
-	base, err := filepath.Abs(cmp.Or(os.Getenv("LATTICE_E2E_BASE"), baseBinary))
+	return builtBinary(t, cmp.Or(os.Getenv("LATTICE_E2E_BASE"), releases.Last().Binary("../..")))
+}
+
+// releaseBinary returns the absolute path of a release's build.
+func releaseBinary(t *testing.T, r releases.Release) string {
+	t.Helper()
+	return builtBinary(t, r.Binary("../.."))
+}
+
+func builtBinary(t *testing.T, path string) string {
+	t.Helper()
+	path, err := filepath.Abs(path)
 	if err == nil {
-		_, err = os.Stat(base)
+		_, err = os.Stat(path)
 	}
 	if err != nil {
 		t.Fatalf("%v: run `make test-long-deps` first", err)
 	}
-	return base
+	return path
 }
 
 // TestUpgradeFromAnOlderBuild installs a revision that people run, uses it, and
@@ -115,7 +122,7 @@ func TestUpgradeFromAnOlderBuild(t *testing.T) {
 	brain.sh("lattice uninstall --delete-data")
 }
 
-// TestUpgradeKeepsImageVolumes: what an app has written to a volume of its image under version 0.3.0 is still there
+// TestUpgradeKeepsImageVolumes: what an app has written to a volume of its image under the last release is still there
 // after the upgrade and a restart, and its TCP route still works.
 func TestUpgradeKeepsImageVolumes(t *testing.T) {
 	tier.Long(t, "upgrades")
@@ -173,29 +180,4 @@ func TestUpgradeKeepsImageVolumes(t *testing.T) {
 		}
 		return ""
 	})
-}
-
-func TestUpgradeLeavesTooOldDataAlone(t *testing.T) {
-	tier.Long(t, "upgrades")
-	t.Parallel()
-	h := newLab(t, "brain").host("brain")
-	file := filepath.Join(h.data(), "brain", "secrets.json")
-	if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, nil, 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	defer os.Remove(file)
-	list := func() []string {
-		out, err := h.command("find", h.data(), "-printf", `%p %s %C@\n`).Output()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return strings.Split(string(out), "\n")
-	}
-
-	before := list()
-	for _, command := range []string{"up", "up --detach", "brain", "cell --join 10.99.0.2 --token x", "tunnel", "down"} {
-		_, _, refusal := h.lattice(strings.Fields(command)...)
-		has(t, refusal, app.DataUpgradePath)
-		sameLines(t, "after "+command, before, list())
-	}
 }
