@@ -11602,7 +11602,7 @@ components:
           description: '`irreplaceable` is set by the brain for a stopped or crashed container of an old revision whose successor fits on no cell.'
           type: boolean
         crashing_since:
-          description: the first of `crashes`; zero if there are none, or the cell is older.
+          description: the first of `crashes`; zero if there are none.
           type: string
           format: date-time
         recent_failures:
@@ -13067,7 +13067,7 @@ components:
           type: array
           items: {$ref: '#/components/schemas/Work'}
     Node:
-      description: A Node lists the addresses and ports at which a brain or cell accepts connections that are not for apps. The value is zero if the node only listens on loopback, or is too old to report addresses.
+      description: A Node lists the addresses and ports at which a brain or cell accepts connections that are not for apps. The value is zero if the node only listens on loopback.
       type: object
       properties:
         addresses:

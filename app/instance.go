@@ -179,7 +179,7 @@ type Instance struct {
 	// Irreplaceable is set by the brain for a stopped or crashed container of an old revision whose successor fits on no cell.
 	Irreplaceable bool `json:"irreplaceable,omitempty"`
 
-	CrashingSince  time.Time      `json:"crashing_since,omitzero"`  // the first of Crashes; zero if there are none, or the cell is older
+	CrashingSince  time.Time      `json:"crashing_since,omitzero"`  // the first of Crashes; zero if there are none
 	RecentFailures RecentFailures `json:"recent_failures,omitzero"` // unlike Crashes, only reset after an hour
 	MemoryGrowth   MemoryGrowth   `json:"memory_growth,omitzero"`   // set if the instance has made its cell run out of memory
 

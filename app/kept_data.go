@@ -26,7 +26,7 @@ func RoleOf(v VolumeStatus, inDatabase VolumeRole) VolumeRole {
 	return cmp.Or(inDatabase, VolumeRoleCurrent)
 }
 
-// IsCurrent reports whether v has VolumeRoleCurrent. It also works for a brain of version 0.3.0, which names no roles.
+// IsCurrent reports whether v has VolumeRoleCurrent.
 func (v VolumeStatus) IsCurrent() bool { return RoleOf(v, v.Role) == VolumeRoleCurrent }
 
 // CheckNotReplaced returns an ErrConflict if a volume that was current, or was being filled, has since been deleted or become kept data.

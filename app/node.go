@@ -16,7 +16,7 @@ const (
 const maxNodeEntries = 256
 
 // A Node lists the addresses and ports at which a brain or cell accepts connections that are not for apps. The value is
-// zero if the node only listens on loopback, or is too old to report addresses.
+// zero if the node only listens on loopback.
 type Node struct {
 	Addresses    []netip.Addr `json:"addresses,omitempty"`     // the machine's IPv4 addresses, sorted and without loopback
 	ControlPorts []uint16     `json:"control_ports,omitempty"` // TCP and UDP; in order

@@ -5,20 +5,15 @@ package app
 // for a machine that gossip hasn't seen, and holds nothing up.
 type PeerProtocol int
 
-// Add a protocol when a feature needs the support of other machines, and refuse the feature while any of them are Lagging.
+// A release that changes the API or the stored data raises CurrentProtocol. Peers before OldestProtocol are refused.
 const (
-	UnnumberedProtocol PeerProtocol = 1               // of a peer that is too old to announce a number
-	Protocol6          PeerProtocol = 6               // version 0.3.0
-	ArchiveProtocol    PeerProtocol = 7               // cells know background sessions, ArchiveDir and VolumePart
-	S3KeyProtocol                   = ArchiveProtocol // brains use a stored access key for backups; it came with the same version
-	RequestsProtocol                = ArchiveProtocol // brains search the access log by the fields of requests
-
-	OldestProtocol  = Protocol6 // older peers are refused
-	CurrentProtocol = ArchiveProtocol
+	UnnumberedProtocol PeerProtocol = 1 // of a peer that is too old to announce a number
+	OldestProtocol     PeerProtocol = 7 // of OldestVersion
+	CurrentProtocol    PeerProtocol = 8
 )
 
-// UpgradePath tells the user how to upgrade a machine that is older than OldestProtocol.
-const UpgradePath = "first run version 0.3.0 (commit c70caecc) on that machine, and then upgrade to this version"
+// OldestVersion is the oldest release that works together with this one.
+const OldestVersion = "0.4.0"
 
 // DataUpgradePath tells the user how to convert data that even version 0.3.0 can't read.
 const DataUpgradePath = "run version 0.2.0 (commit 8863a4f7) once, then 0.3.0 (commit c70caecc), and then upgrade to this version"
@@ -31,7 +26,7 @@ func (p PeerProtocol) IsSupported() bool { return !p.Lacks(OldestProtocol) }
 
 // TooOld returns the ErrConflict for a peer from before OldestProtocol. subject is a phrase such as "cell a".
 func TooOld(subject string) error {
-	return Conflict("%s runs a version of Lattice before 0.3.0: %s", subject, UpgradePath)
+	return Conflict("%s runs a version of Lattice before %s: upgrade it directly to this version", subject, OldestVersion)
 }
 
 // DataTooOld returns the ErrConflict for data in a layout that this version can't read. subject is a phrase such as "the store".

@@ -44,7 +44,7 @@ type Volume struct {
 
 	// Folder is the directory with the files on the user's machine. The client uploads the directory and sends the
 	// brain only Files.
-	Folder string `json:"directory,omitempty" former:"folder"`
+	Folder string `json:"directory,omitempty"`
 
 	// CopyOf is the directory or file of a Compose project that the volume stands in for, such as ./data, ../data or
 	// ~/data. The brain records the copy in Project.Directories. Empty for other volumes, and for copies whose

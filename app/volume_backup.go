@@ -23,7 +23,7 @@ type VolumeTransfer struct {
 	Part VolumePart `json:"part,omitempty"` // what is sent. Whoever makes a volume only heeds WithoutArchiveDir
 }
 
-// A VolumePart selects files of a volume. Cells that lack ArchiveProtocol always take the whole volume.
+// A VolumePart selects files of a volume.
 type VolumePart string
 
 // The parts of a volume.

@@ -52,7 +52,7 @@ func TestUnsupportedCellGetsNothing(t *testing.T) {
 	}
 
 	until(t, s, "web is on the supported cell", func() bool { return placedOn(s, "web") == "b b" })
-	if _, err := s.DesiredState("a"); err == nil || !strings.Contains(err.Error(), app.UpgradePath) {
+	if _, err := s.DesiredState("a"); err == nil || !strings.Contains(err.Error(), app.OldestVersion) {
 		t.Errorf("got %v, want the way to upgrade", err)
 	}
 }

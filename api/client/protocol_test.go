@@ -42,7 +42,7 @@ func TestUnsupportedBrainIsRefused(t *testing.T) {
 			_, valuesErr := c.VariableValues(t.Context(), "shop")
 
 			for _, err := range []error{infoErr, valuesErr} {
-				if err == nil || !strings.Contains(err.Error(), app.UpgradePath) {
+				if err == nil || !strings.Contains(err.Error(), app.OldestVersion) {
 					t.Errorf("protocol %d, %s: got %v, want the way to upgrade", p, code, err)
 				}
 			}

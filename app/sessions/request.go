@@ -67,8 +67,7 @@ type Request struct {
 	ConnID     string       `json:"conn,omitempty"` // for KindAccept
 
 	// Background is for a KindExec that doesn't count as a use of the instance. It fails if the instance is asleep, and doesn't
-	// restart the idle time, but an instance that is due to sleep waits for its end. Only the brain itself may set it, and only
-	// for cells that have app.ArchiveProtocol.
+	// restart the idle time, but an instance that is due to sleep waits for its end. Only the brain itself may set it.
 	Background bool `json:"background,omitempty"`
 
 	Sync *VolumeSync `json:"sync,omitempty"` // for KindSyncVolumes

@@ -184,9 +184,6 @@ func NewRouteConfig(s app.Status) RouteConfig {
 	r.Access = s.App.Access
 	r.ForkAuth = s.ForkAuth
 	r.ForkKey = s.ForkKey
-	if len(r.Access.BasicAuth) == 0 { // for the routers of version 0.3.0, which ignore ForkAuth
-		r.Access.BasicAuth = s.ForkAuth
-	}
 	r.ForkOf = s.ForkOf
 	r.Compose = s.App.Compose
 	r.Names = serviceNames(s)
@@ -218,6 +215,8 @@ func (r RouteConfig) Status(buffer []app.Instance) app.Status {
 		in.Ports = app.WithStandIns(in.Ports, r.StandIns)
 		instances = append(instances, in.Instance())
 	}
+
+	// A leader of version 0.4.0 repeats the fork's password here. As the app's own, it would refuse visitors who have the fork's cookie.
 	if slices.Equal(r.Access.BasicAuth, r.ForkAuth) {
 		r.Access.BasicAuth = nil
 	}

@@ -14,7 +14,6 @@ import (
 	"lattice/api"
 	"lattice/api/client"
 	"lattice/app"
-	"lattice/app/accesslog"
 	"lattice/cli/cmdutil"
 )
 
@@ -98,10 +97,6 @@ ltc logs --project shop --summary --since 12h`, "ltc", st.Program),
 		}
 		if err := b.CheckLeader(cmd.Context()); err != nil {
 			return fmt.Errorf("logs of %s: %w", t.App, err)
-		}
-		isOfRequests := func(w app.LogField) bool { return accesslog.IsField(w.Name) }
-		if slices.ContainsFunc(t.Filter.Where, isOfRequests) && b.Lacks(cmd.Context(), app.RequestsProtocol) {
-			st.Warn("the brain is too old to search requests, so --where only finds JSON lines: upgrade it")
 		}
 		if err := read(cmd.Context()); err != nil {
 			return withScheduleHint(cmd.Context(), st, b, names, fmt.Errorf("logs of %s: %w", t.App, err))

@@ -80,19 +80,14 @@ func (in ClusterInput) checkVersions() app.Finding {
 		"versions differ: %s", strings.Join(parts, "; "))
 }
 
-// checkProtocols names the machines that are refused, or that hold up new features.
+// checkProtocols names the machines that are refused.
 func (in ClusterInput) checkProtocols() []app.Finding {
-	const check = "upgrade"
-	if refused := app.Lagging(app.OldestProtocol, in.Brains, in.Cells); len(refused) > 0 {
-		return []app.Finding{broken(check, "upgrade these machines to version 0.3.0 (commit c70caecc), and then to this version",
-			"machines with a version before 0.3.0 can't be managed: %s", JoinSome(refused))}
+	refused := app.Lagging(app.OldestProtocol, in.Brains, in.Cells)
+	if len(refused) == 0 {
+		return nil
 	}
-
-	if lagging := app.Lagging(app.CurrentProtocol, in.Brains, in.Cells); len(lagging) > 0 {
-		return []app.Finding{warning(check, "install this version there",
-			"new features are refused until these machines are upgraded: %s", JoinSome(lagging))}
-	}
-	return nil
+	return []app.Finding{broken("upgrade", "upgrade these machines directly to the leader's version",
+		"machines with a version before %s can't be managed: %s", app.OldestVersion, JoinSome(refused))}
 }
 
 // JoinSome lists up to five names.

@@ -113,7 +113,8 @@ func (f Input) diagnoseCell(c app.Cell, here []app.Instance) (well bool, verdict
 	case c.State != app.CellAlive:
 		return false, c.ID + " is no longer in the cluster", look
 	case !c.Protocol.IsSupported():
-		return false, c.ID + " can't be managed, because its version of Lattice is too old: " + app.UpgradePath, nil
+		return false, c.ID + " can't be managed, because its version of Lattice is before " + app.OldestVersion +
+			": upgrade it directly to the brain's version", nil
 	case c.IsDisconnected():
 		return false, c.ID + " is disconnected: it's running, but its reports don't reach the brain, so it gets no changes and no " +
 			"new instances. Usually, a firewall blocks its way to the brain's API, which is on TCP port 7443 by default", []Suggestion{

@@ -403,7 +403,7 @@ func TestCell(t *testing.T) {
 		"suspect": {cell("c1", app.CellSuspect, 1), nil, nil, false, "not responding"},
 		"slow":    {app.Cell{ID: "c1", State: app.CellSuspect, SlowUntil: time.Now()}, nil, nil, false, "c1 is slow"},
 		"unknown": {app.Cell{ID: "c1"}, nil, nil, false, "no longer in the cluster"},
-		"too old": {app.Cell{ID: "c1", State: app.CellAlive, Protocol: app.UnnumberedProtocol}, nil, nil, false, app.UpgradePath},
+		"too old": {app.Cell{ID: "c1", State: app.CellAlive, Protocol: app.UnnumberedProtocol}, nil, nil, false, app.OldestVersion},
 		"revoked": {
 			app.Cell{ID: "c1"}, nil, []app.Event{{Kind: app.EventCellRevoked, Cell: "c1", Actor: "jo"}}, false, "removed from the cluster (by jo)",
 		},

@@ -93,7 +93,7 @@ func (m *Manager) clearNewData(ctx context.Context, s service) error {
 	defer endTurn()
 
 	rec, _ := m.archives.Get(name)
-	if !rec.IsOff || rec.Data == m.dataOf(m.volumesOf(name)[s.Versions[0].Volume]) || len(m.cfg.Lagging()) > 0 {
+	if !rec.IsOff || rec.Data == m.dataOf(m.volumesOf(name)[s.Versions[0].Volume]) {
 		return nil
 	}
 	return m.clearData(ctx, s, true)

@@ -250,9 +250,6 @@ func (m *Manager) round(ctx context.Context, s service, isBackground bool) (r ro
 	if !isOn {
 		return r, errNoArchive
 	}
-	if old := m.cfg.Lagging(); len(old) > 0 {
-		return r, fmt.Errorf("it begins when these machines are upgraded: %s", strings.Join(old, ", "))
-	}
 	if major := s.Versions[0].Major; !s.template.CanRecover(major) {
 		return r, fmt.Errorf("the version %s of %s doesn't support that", cmp.Or(major, "unknown"), s.Template)
 	}

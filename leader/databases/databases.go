@@ -60,9 +60,6 @@ type Config struct {
 
 	Offsite *volumebackup.Store
 
-	// Lagging returns the machines that are too old for point-in-time recovery.
-	Lagging func() []string
-
 	Log *slog.Logger
 }
 

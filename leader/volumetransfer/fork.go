@@ -169,7 +169,7 @@ func (j *forkJob) restoreAll(ctx context.Context) error {
 
 	for _, part := range parts {
 		var directory *sessions.BackupSource
-		files := app.WithoutArchiveDir // a cell without app.ArchiveProtocol may have made the backup
+		files := app.WithoutArchiveDir // a backup may contain the archive
 		if part.backup.Directory != "" {
 			directory = new(j.sourceOf(part))
 			files = app.WholeVolume

@@ -82,7 +82,6 @@ func (l *leader) openServices() (err error) {
 
 		ReadArchive: l.backups.ReadArchiveDir,
 		Offsite:     l.backups.Repositories(),
-		Lagging:     l.laggingForArchives,
 		Log:         l.log.With("part", "databases"),
 	})
 	if err != nil {
@@ -91,10 +90,4 @@ func (l *leader) openServices() (err error) {
 	l.sched.Volumes().SetDatabases(l.databases)
 	l.snapshots.SetDatabases(l.databases)
 	return nil
-}
-
-// laggingForArchives implements databases.Config.Lagging.
-func (l *leader) laggingForArchives() []string {
-	brains, _ := l.quorum.Brains() // the cells matter most, since they would copy an archive to a fork
-	return app.Lagging(app.ArchiveProtocol, brains, l.sched.Cells())
 }

@@ -6,7 +6,6 @@ import (
 	"io"
 	"maps"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"lattice/api"
@@ -67,11 +66,6 @@ func (l *leader) resolveBackupLocation(r api.BackupLocationRequest) (volumebacku
 
 	to := backup.Location(cfg)
 	to.S3Key = volumebackup.S3Key{ID: r.S3AccessKeyID, Secret: r.S3SecretKey}
-	brains, _ := l.quorum.Brains() // without them, the store can't be written either
-	if old := app.Lagging(app.S3KeyProtocol, brains, nil); len(old) > 0 && r.S3SecretKey != "" {
-		return volumebackup.Config{}, nil, app.Conflict("%s couldn't use a stored access key: upgrade all brains first, "+
-			"or put the key in a file on each of them", strings.Join(old, ", "))
-	}
 	return to, func() error { return l.setOptions(options) }, nil
 }
 
