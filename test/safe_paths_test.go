@@ -80,7 +80,7 @@ func trustedPaths() map[string]string {
 			internal/atomicfile internal/boltcheck internal/keyfile internal/salvage auth store/volumebackup node/brain node/cell
 			node/replica/backup node/routing/routesync api/downloads logs/drain/set.go node/replica/standby node/history
 			internal/diskspace/remove.go
-			store store/etcd/... cluster events logs registry cloudfoundry/packages.go:receiveBits
+			store store/etcd/... store/migrations cluster events logs registry cloudfoundry/packages.go:receiveBits
 			cells/logship cells/shim cells/volume_files.go cells/agent/record_store.go cells/agent/secrets.go cells/agent/newer_data.go
 			apply/images/services.go:buildFromSource leader/deploys/sandbox.go node/replica/state
 			node/replica/quorum cells/lease

@@ -17,6 +17,7 @@ import (
 	"lattice/node/config"
 	"lattice/node/host/systemd"
 	"lattice/node/run"
+	"lattice/store/migrations"
 )
 
 // A detached child reports over this file descriptor that it is ready.
@@ -45,7 +46,7 @@ type detachment struct {
 // run starts the command without --detach, and returns once it's ready or has failed. Its output goes to a log file. With systemd it
 // becomes a transient service, and otherwise a child process.
 func (d detachment) run(ctx context.Context) error {
-	if err := run.CheckDataDir(d.dataDir); err != nil {
+	if err := migrations.CheckDataDir(d.dataDir); err != nil {
 		return err
 	}
 

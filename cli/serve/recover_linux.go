@@ -16,6 +16,7 @@ import (
 	"lattice/node/config"
 	"lattice/node/host/install"
 	"lattice/node/run"
+	"lattice/store/migrations"
 )
 
 func newRecover(st *cmdutil.Streams) *cobra.Command {
@@ -68,7 +69,7 @@ join again. It can't replace your apps' secrets, and lists what else to change.`
 }
 
 func recoverBrain(ctx context.Context, st *cmdutil.Streams, cfg config.BrainConfig, rotateKeys bool) error {
-	if err := run.CheckBrainData(cfg.DataDir); err != nil {
+	if err := migrations.CheckDataDir(cfg.DataDir); err != nil {
 		return err
 	}
 

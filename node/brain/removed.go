@@ -18,27 +18,40 @@ import (
 	"lattice/node/replica/quorum"
 	"lattice/node/run"
 	"lattice/store"
+	"lattice/store/migrations"
 )
 
-// prepare locks the data directory, and joins the cluster in cfg.Join if there is one. The error is quorum.ErrRemoved
+// prepare locks and migrates the data directory, and joins the cluster in cfg.Join if there is one. The error is quorum.ErrRemoved
 // if this machine is no longer a brain.
 func prepare(
 	ctx context.Context, cfg config.BrainConfig, localCell, version string, log *slog.Logger,
 ) (release func(), joined bool, err error) {
-	if err := run.CheckBrainData(cfg.DataDir); err != nil {
+	if err := migrations.CheckDataDir(cfg.DataDir); err != nil {
 		return nil, false, err
 	}
 
 	if release, err = run.LockDir(cfg.DataDir); err != nil {
 		return nil, false, err
 	}
-	if joined, err = join(ctx, cfg, localCell, version, log); err == nil {
-		err = checkIsBrain(cfg.Common)
-	}
-	if err != nil {
+	if joined, err = prepareLocked(ctx, cfg, localCell, version, log); err != nil {
 		release()
 	}
 	return release, joined, err
+}
+
+func prepareLocked(ctx context.Context, cfg config.BrainConfig, localCell, version string, log *slog.Logger) (joined bool, err error) {
+	if err := cell.MigrateDirectory(cfg.Common); err != nil {
+		return false, err
+	}
+	if joined, err = join(ctx, cfg, localCell, version, log); err != nil {
+		return false, err
+	}
+	if err := checkIsBrain(cfg.Common); err != nil {
+		return false, err
+	}
+
+	// This comes last, because joining and leaving move the brain's files away, together with their marker.
+	return joined, migrations.BrainDirectory.Migrate(brainDir(cfg.Common))
 }
 
 // checkIsBrain returns an error if the brain was removed, or would begin a new cluster on a machine that other brains

@@ -19,6 +19,7 @@ import (
 	"lattice/node/routing/ingress"
 	"lattice/node/routing/routesync"
 	"lattice/node/run"
+	"lattice/store/migrations"
 )
 
 // Ready describes a cell that has started.
@@ -31,12 +32,15 @@ type Ready struct {
 	Service  bool // started by systemd, so that output goes to the journal
 }
 
+// MigrateDirectory converts the files that every node has to today's format. The data directory must be locked.
+func MigrateDirectory(c config.Common) error { return migrations.CellDirectory.Migrate(dir(c, "")) }
+
 // Run runs a cell until ctx is done, and calls ready once the cell has joined the cluster. A cell that joined before
 // also starts while the brain is unreachable.
 func Run(
 	ctx context.Context, cfg config.CellConfig, host OpenHost, fw OpenFirewall, version string, log *slog.Logger, ready func(Ready),
 ) (err error) {
-	if err := run.CheckDataDir(cfg.DataDir); err != nil {
+	if err := migrations.CheckDataDir(cfg.DataDir); err != nil {
 		return err
 	}
 
@@ -46,6 +50,10 @@ func Run(
 	}
 	defer release()
 	defer func() { err = yieldToTwin(ctx, cfg.Common, err) }()
+
+	if err := MigrateDirectory(cfg.Common); err != nil {
+		return err
+	}
 
 	debug, log := debuglog.New(cfg.ID, log)
 	sockets, err := systemd.Inherit()

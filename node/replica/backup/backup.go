@@ -25,6 +25,7 @@ import (
 	"lattice/node/replica/state"
 	"lattice/node/run"
 	"lattice/store"
+	"lattice/store/migrations"
 	"lattice/store/volumebackup"
 )
 
@@ -101,7 +102,7 @@ func LocationOptions(c volumebackup.Config) map[string]string {
 func writeTar(
 	ctx context.Context, cfg config.BrainConfig, version string, pushed bool, snapshot func() ([]byte, error), w io.Writer,
 ) (Info, error) {
-	if err := run.CheckBrainData(cfg.DataDir); err != nil {
+	if err := migrations.CheckDataDir(cfg.DataDir); err != nil {
 		return Info{}, err
 	}
 

@@ -27,6 +27,7 @@ import (
 	"lattice/node/run"
 	"lattice/registry"
 	"lattice/store"
+	"lattice/store/migrations"
 )
 
 // Limits for the content of a backup.
@@ -51,7 +52,7 @@ func Restore(cfg config.Common, r io.Reader, replace bool) (RestoreResult, error
 
 // RestoreWith is Restore, but lets prepare change the store of a valid backup before it becomes the brain's.
 func RestoreWith(cfg config.Common, r io.Reader, replace bool, prepare func(*store.Store) error) (RestoreResult, error) {
-	if err := run.CheckDataDir(cfg.DataDir); err != nil {
+	if err := migrations.CheckDataDir(cfg.DataDir); err != nil {
 		return RestoreResult{}, err
 	}
 
