@@ -37,11 +37,11 @@ func openKey(path, check string) (*keyfile.Key, error) {
 		file, recoveryAdvice(path))
 }
 
-// markEncrypted records the schema, and which key the store has.
+// markEncrypted records which key an empty file has. Its schema is the first with encryption, until its content says otherwise.
 func (f *File) markEncrypted(tx *bbolt.Tx) error {
 	meta, err := tx.CreateBucketIfNotExists(bucketMeta)
 	if err != nil {
 		return err
 	}
-	return errors.Join(meta.Put(keySchema, []byte(Schema)), meta.Put(keyCheck, []byte(f.key.Digest(nil, KeyFile))))
+	return errors.Join(meta.Put(keySchema, schemaMarker(unmarkedSchema)), meta.Put(keyCheck, []byte(f.key.Digest(nil, KeyFile))))
 }

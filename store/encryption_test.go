@@ -8,41 +8,11 @@ import (
 	"strings"
 	"testing"
 
-	"go.etcd.io/bbolt"
-
 	"lattice/app"
 	"lattice/internal/table"
 	"lattice/store"
 	"lattice/store/storetest"
 )
-
-func TestOldStoreIsRefused(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "brain.db")
-	db, err := bbolt.Open(path, 0o600, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	err = db.Update(func(tx *bbolt.Tx) error {
-		meta, err := tx.CreateBucket([]byte("meta"))
-		if err != nil {
-			return err
-		}
-		return meta.Put([]byte("schema"), []byte("1"))
-	})
-
-	if err := errors.Join(err, db.Close()); err != nil {
-		t.Fatal(err)
-	}
-
-	before, _ := os.ReadFile(path)
-	if _, err := store.Open(path); err == nil || !strings.Contains(err.Error(), app.DataUpgradePath) {
-		t.Errorf("got %v, want the way to upgrade", err)
-	}
-	if after, _ := os.ReadFile(path); !bytes.Equal(before, after) {
-		t.Error("the store was changed")
-	}
-}
 
 func TestStoreHasNothingInClear(t *testing.T) {
 	dir := t.TempDir()

@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,8 +23,8 @@ import (
 	"lattice/internal/table"
 )
 
-// Schema is the version of the layout this package reads and writes.
-const Schema = "2"
+// FileName is the name of a brain's File.
+const FileName = "brain.db"
 
 // lockWait is how long Open waits if another process has the file open.
 const lockWait = 5 * time.Second
@@ -32,27 +33,35 @@ const lockWait = 5 * time.Second
 var (
 	bucketMeta = []byte("meta")
 
-	keySchema = []byte("schema")
-	keyCheck  = []byte("key") // a digest that shows whether a key is the store's
+	keySchema = []byte("schema") // SchemaKey
+	keyCheck  = []byte("key")    // a digest that shows whether a key is the store's
 )
 
 // A File is the Backend of a single brain: a bbolt file, with the key in KeyFile in the same directory.
 type File struct {
 	db  *bbolt.DB
 	key *keyfile.Key
+
+	migration Migration // which OpenFile has begun, if any
 }
 
-// Open returns the store in the File at path; see OpenFile.
+// Open returns the store in the File at path; see OpenFile and New.
 func Open(path string) (*Store, error) {
 	f, err := OpenFile(path)
 	if err != nil {
 		return nil, err
 	}
-	return New(f, f.key)
+
+	s, err := New(f, f.key, filepath.Dir(path))
+	if err != nil {
+		return nil, err
+	}
+	s.migration = cmp.Or(f.migration, s.migration)
+	return s, nil
 }
 
 // OpenFile opens the file at path, creating the file and the key if necessary. OpenFile fails if the file is open in
-// another process, has another schema or is damaged, or if the key is missing.
+// another process, is from a newer version or is damaged, or if the key is missing.
 func OpenFile(path string) (*File, error) {
 	if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return nil, fmt.Errorf("create the store's directory: %w", err)
@@ -95,21 +104,31 @@ func checkAndOpen(path string, readOnly bool) (*bbolt.DB, error) {
 	return bbolt.Open(path, 0o600, &bbolt.Options{Timeout: lockWait, FreelistType: bbolt.FreelistMapType, ReadOnly: readOnly})
 }
 
-// prepare checks the schema and the key, and records both in a new file.
-func (f *File) prepare() (err error) {
-	schema := f.meta(keySchema)
-	switch schema {
-	case "", Schema:
-	case "1":
-		return app.DataTooOld("the store")
-	default:
-		return fmt.Errorf("it has schema %s, but this version of lattice uses %s: start the version that wrote it", schema, Schema)
+// prepare checks the schema and the key, and records the key in a new file.
+func (f *File) prepare() error {
+	schema, err := f.schema()
+	if err != nil {
+		return err
+	}
+	if schema == plainSchema {
+		if err := f.replacePlain(); err != nil {
+			return err
+		}
 	}
 
-	if f.key, err = openKey(f.db.Path(), f.meta(keyCheck)); err != nil || schema == Schema {
+	check := f.meta(keyCheck)
+	if f.key, err = openKey(f.db.Path(), check); err != nil || check != "" {
 		return err
 	}
 	return f.db.Update(f.markEncrypted)
+}
+
+func (f *File) schema() (int, error) {
+	marker, err := f.Load(SchemaKey)
+	if err != nil {
+		return 0, err
+	}
+	return SchemaOf(marker)
 }
 
 // meta returns a value of the bucket meta, or "" if there is none.
@@ -132,7 +151,7 @@ func (f *File) Load(prefix string) (map[string][]byte, error) {
 	kind, begin, _ := strings.Cut(prefix, "/")
 	err := f.db.View(func(tx *bbolt.Tx) error {
 		return tx.ForEach(func(name []byte, b *bbolt.Bucket) error {
-			if bytes.Equal(name, bucketMeta) || (kind != "" && kind != string(name)) {
+			if kind != "" && kind != string(name) {
 				return nil
 			}
 			c := b.Cursor()
@@ -142,6 +161,9 @@ func (f *File) Load(prefix string) (map[string][]byte, error) {
 			return nil
 		})
 	})
+
+	// The digest of the key belongs to this file, and not to the store, which can move to another backend or get another key.
+	delete(all, string(bucketMeta)+"/"+string(keyCheck))
 	return all, err
 }
 
@@ -165,6 +187,11 @@ func (f *File) Commit(b table.Batch) error {
 
 		return nil
 	})
+	return noteFullDisk(err)
+}
+
+// noteFullDisk returns err, as an app.ErrDiskFull if that is its cause.
+func noteFullDisk(err error) error {
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
 		return fmt.Errorf("%w, nothing was changed: free some space there and try again: %w", app.ErrDiskFull, err)
 	}

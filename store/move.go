@@ -56,20 +56,10 @@ func (s *Store) copyTo(to Backend) error {
 // Fill writes any number of values to a backend, in several commits.
 func Fill(to Backend, values map[string][]byte) error {
 	batch := table.Batch{}
-	size := 0
 	for key, value := range values {
-		if len(batch) == MaxWrites || (len(batch) > 0 && size+len(key)+len(value) > MaxWriteBytes/4) {
-			if err := to.Commit(batch); err != nil {
-				return err
-			}
-			batch = table.Batch{}
-			size = 0
-		}
 		batch[key] = append([]byte{}, value...) // nil would delete it
-		size += len(key) + len(value)
 	}
-
-	return to.Commit(batch)
+	return commitInParts(to, batch)
 }
 
 // use sets the backend, and ends the term if that is lost while it is in use.

@@ -17,13 +17,13 @@ const nextKeySuffix = ".new"
 // store before the old store is replaced. After an error or a crash, OpenFile finds either the old or the new store,
 // with the matching key.
 func ReplaceKey(path string, change func(*Store) error) error {
-	old, err := OpenFile(path)
+	old, err := Open(path)
 	if err != nil {
 		return err
 	}
 	defer old.Close()
 
-	values, err := old.Load("")
+	values, err := old.load("")
 	if err != nil {
 		return err
 	}
@@ -35,7 +35,7 @@ func ReplaceKey(path string, change func(*Store) error) error {
 
 	reencrypt(values, old.key, key)
 	dir := filepath.Dir(path)
-	temp := filepath.Join(dir, "."+filepath.Base(path)+".new")
+	temp := replacementOf(path)
 	keyPath := filepath.Join(dir, KeyFile)
 	defer os.Remove(temp)
 
@@ -44,7 +44,7 @@ func ReplaceKey(path string, change func(*Store) error) error {
 		return fmt.Errorf("encrypt a copy of the store: %w", err)
 	}
 
-	s, err := New(fresh, key)
+	s, err := New(fresh, key, dir)
 	if err != nil {
 		return err
 	}
@@ -60,15 +60,12 @@ func ReplaceKey(path string, change func(*Store) error) error {
 	return renameDurably(keyPath+nextKeySuffix, keyPath)
 }
 
-// reencrypt changes the key of values, and adds the first key for Store.SecretsKey. Damaged values stay damaged.
+// reencrypt changes the key of values. Damaged values stay damaged.
 func reencrypt(values map[string][]byte, from, to *keyfile.Key) {
 	for name, encrypted := range values {
 		if plain, err := from.Decrypt(encrypted, name); err == nil {
 			values[name] = to.Encrypt(plain, name)
 		}
-	}
-	if name := kindCluster + "/" + rowSecretsKey; values[name] == nil {
-		values[name] = to.Encrypt(from.Bytes(), name)
 	}
 }
 
@@ -80,11 +77,14 @@ func createFile(path string, key *keyfile.Key, values map[string][]byte) (*File,
 
 	db, err := openBolt(path, false)
 	if err != nil {
-		return nil, err
+		return nil, noteFullDisk(err)
 	}
 
 	f := &File{db: db, key: key}
-	if err := errors.Join(db.Update(f.markEncrypted), f.Commit(values)); err != nil {
+	if err := db.Update(f.markEncrypted); err != nil {
+		return nil, errors.Join(noteFullDisk(err), f.Close())
+	}
+	if err := f.Commit(values); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
 	return f, nil

@@ -2,11 +2,13 @@
 // and keeps values in a Backend: a bbolt file for a single brain, and etcd for several. When a write returns without an
 // error, the change is durable. The package caches nothing and is safe for concurrent use.
 //
-// Begin with Store. The scheduler's records are in desired_state.go; everybody else uses package table.
+// Begin with Store. The scheduler's records are in desired_state.go; everybody else uses package table. migrate.go runs
+// the migrations in package migrations.
 package store
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -52,6 +54,7 @@ type Store struct {
 	id  string
 
 	secretsKey *keyfile.Key
+	migration  Migration
 
 	term    context.Context // see Term
 	endTerm context.CancelCauseFunc
@@ -62,33 +65,50 @@ type Store struct {
 const (
 	kindCluster   = "cluster"
 	rowID         = "id"
-	rowSecretsKey = "secrets-key" // only once it differs from the store's key
+	rowSecretsKey = "secrets-key" // JSON of its bytes
 	rowNetwork    = "network"     // JSON of app.ClusterNetwork
 )
 
-// New returns the store in a backend whose values are encrypted with key. The store closes the backend, also if
-// New fails.
-func New(backend Backend, key *keyfile.Key) (*Store, error) {
-	s := &Store{key: key, secretsKey: key}
+// New returns the store in a backend whose values are encrypted with key. It migrates a store of an earlier schema, and keeps a copy
+// in dir, the directory of this machine's brain. It refuses a later schema. The store closes the backend, also if New fails.
+func New(backend Backend, key *keyfile.Key, dir string) (*Store, error) {
+	s := &Store{key: key}
 	s.term, s.endTerm = context.WithCancelCause(context.Background())
 	s.use(backend)
 
-	rows, err := s.Rows(kindCluster)
-	if raw, replaced := rows[rowSecretsKey]; replaced {
-		if s.secretsKey, err = keyfile.New(raw); err != nil {
-			err = errors.New("the key of the secrets is damaged: restore a backup with `lattice brain restore --force FILE`")
-		}
-	}
-
-	s.id = string(rows[rowID])
-	if err == nil && s.id == "" {
-		err = s.RenewID()
-	}
-	if err != nil {
+	if err := s.open(dir); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil
 }
+
+func (s *Store) open(dir string) (err error) {
+	if s.migration, err = (migrator{s.backend, s.key, dir}).run(); err != nil {
+		return err
+	}
+
+	rows, err := s.Rows(kindCluster)
+	if err != nil {
+		return err
+	}
+
+	var secretsKey []byte
+	if json.Unmarshal(rows[rowSecretsKey], &secretsKey) != nil {
+		return errSecretsKeyDamaged
+	}
+	if s.secretsKey, err = keyfile.New(secretsKey); err != nil {
+		return errSecretsKeyDamaged
+	}
+
+	s.id = string(rows[rowID])
+	if s.id == "" {
+		return s.RenewID()
+	}
+	return nil
+}
+
+// Migration says how the store was migrated when it was opened, or is zero.
+func (s *Store) Migration() Migration { return s.migration }
 
 // Term returns a context that is done when this store can no longer be relied on: another brain may lead, the result of
 // a write is unknown, or the store was closed. The context's cause says which. Whatever was loaded from the store is

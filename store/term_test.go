@@ -39,7 +39,7 @@ func inTerm(t *testing.T, path string, failing failingFile, fn func(*store.Store
 		backend = failing
 	}
 
-	s, err := store.New(backend, f.Key())
+	s, err := store.New(backend, f.Key(), filepath.Dir(path))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,6 +2,7 @@ package migrations
 
 import (
 	"bytes"
+	"encoding/base64"
 	"encoding/json"
 	"iter"
 	"maps"
@@ -91,6 +92,12 @@ func parse(data []byte) Object {
 func (o Object) Text(field string) string {
 	text, _ := o[field].(string)
 	return text
+}
+
+// Bytes returns a field that is a string in base64, as JSON encodes a []byte.
+func (o Object) Bytes(field string) []byte {
+	data, _ := base64.StdEncoding.DecodeString(o.Text(field))
+	return data
 }
 
 // Bool returns a field that is true or false.
