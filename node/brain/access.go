@@ -65,6 +65,9 @@ func (b *brain) readyInfo(ctx context.Context) Ready {
 	if l := b.leader.Load(); l != nil {
 		r.Token = l.directory.AdminToken()
 		r.HasApps = len(l.sched.Statuses()) > 0
+		if m := l.store.Migration(); m.From != 0 {
+			r.Note = strings.TrimSpace(r.Note + "\nThe brain's store was converted for this version. Its former content is in " + m.Copy + ".")
+		}
 	} else if stored, err := Access(b.cfg); err == nil {
 		r.Token = stored.Token
 	}

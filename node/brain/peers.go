@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"lattice/app"
 	"lattice/auth"
@@ -23,15 +24,16 @@ import (
 // newPeers returns what serves the API and SSH ports, which must be open.
 func (b *brain) newPeers() *peer.Ports {
 	return peer.New(peer.Config{
-		Name:        b.node,
-		Net:         b.cfg.Net,
-		API:         b.apiLn,
-		SSH:         b.sshLn,
-		Log:         b.log.With("part", "ports"),
-		Brains:      func() ([]app.Brain, <-chan struct{}) { return b.quorum.Brains() },
-		Announced:   b.announcedLeader,
-		TLS:         sync.OnceValues(b.peerTLS),
-		Certificate: b.leaderlessCertificate(),
+		Name:           b.node,
+		Net:            b.cfg.Net,
+		API:            b.apiLn,
+		SSH:            b.sshLn,
+		Log:            b.log.With("part", "ports"),
+		Brains:         func() ([]app.Brain, <-chan struct{}) { return b.quorum.Brains() },
+		Announced:      b.announcedLeader,
+		TLS:            sync.OnceValues(b.peerTLS),
+		Certificate:    b.leaderlessCertificate(),
+		AwaitedUpgrade: func() time.Time { return b.quorum.AwaitedUpgrade() },
 		Cells: func() int {
 			if l := b.leader.Load(); l != nil {
 				return l.secrets.CellCount()

@@ -38,7 +38,7 @@ type Ready struct {
 	Domain    string
 	RouterURL string // HTTP URL of the domain
 	AppsURL   string // see api.Info
-	Note      string // notes about ports for the user, or ""
+	Note      string // notes for the user, such as about ports, or ""
 	Address   string // the address at which cells reach the brain
 	DataDir   string
 	Firewall  app.Firewall

@@ -7,6 +7,7 @@ import (
 	"lattice/app"
 	"lattice/internal/backoff"
 	"lattice/node/run"
+	"lattice/store"
 )
 
 // Pauses before a brain campaigns again after a term.
@@ -20,6 +21,10 @@ func (b *brain) campaign(ctx context.Context) (*leader, error) {
 	s, err := b.quorum.Campaign(ctx)
 	if err != nil {
 		return nil, err
+	}
+
+	if m := s.Migration(); m.From != 0 {
+		b.log.Info("the store was migrated", "from", m.From, "to", store.Schema, "copy", m.Copy)
 	}
 
 	s.AfterCommit = b.cfg.AfterCommit

@@ -19,6 +19,7 @@ import (
 	"lattice/internal/atomicfile"
 	"lattice/internal/backoff"
 	"lattice/internal/notify"
+	"lattice/store"
 	"lattice/store/etcd/server/control"
 )
 
@@ -138,7 +139,16 @@ func (m *Member) runOnce(ctx context.Context) (err error) {
 	defer p.stop()
 
 	c := m.cfg
-	start := control.Start{Dir: c.Dir, Name: c.Name, Listen: c.Listen, Self: m.self(), TLS: c.TLS, New: c.New, Join: c.Join}
+	start := control.Start{
+		Dir:    c.Dir,
+		Name:   c.Name,
+		Listen: c.Listen,
+		Schema: store.Schema,
+		Self:   m.self(),
+		TLS:    c.TLS,
+		New:    c.New,
+		Join:   c.Join,
+	}
 	err = p.call(ctx, "Start", start, nil)
 	for known := (control.Status{}); err == nil; {
 		next := new(control.Status)

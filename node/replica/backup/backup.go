@@ -32,7 +32,7 @@ import (
 // A backup is a tar archive, usually gzipped. The archive begins with a description in JSON, followed by the files of
 // the brain's directory.
 const (
-	backupFormat   = 2 // 1 has the CA and tokens in files of their own
+	backupFormat   = 2 // the archive of format 1 is the same, with a store of schema 1
 	backupInfoFile = "lattice-backup.json"
 	storeFile      = quorum.StoreFile
 )
@@ -40,6 +40,7 @@ const (
 // Info describes a backup.
 type Info struct {
 	Format    int       `json:"format"`
+	Schema    int       `json:"schema,omitempty"` // the store has this schema, or an earlier one
 	CreatedAt time.Time `json:"at"`
 	Version   string    `json:"version"` // of lattice
 	Host      string    `json:"host"`
@@ -115,6 +116,7 @@ func writeTar(
 	offer, _ := state.ReadAccess(cfg) // only for the description
 	label := Info{
 		Format:    backupFormat,
+		Schema:    store.Schema,
 		CreatedAt: time.Now().UTC().Truncate(time.Second),
 		Version:   version,
 		Host:      host,
@@ -157,6 +159,10 @@ func storeSnapshot(ctx context.Context, cfg config.BrainConfig) ([]byte, error) 
 		if err != nil {
 			return nil, err
 		}
+		if offer.Token == "" {
+			return nil, app.Conflict("the brain that runs on this machine can't be reached: stop Lattice and try again, " +
+				"or back it up with the version that it runs")
+		}
 
 		client, err := client.New(client.Config{URL: offer.LocalAPI, Token: offer.Token, CA: offer.CA, Net: cfg.Net})
 		if err != nil {
@@ -183,12 +189,13 @@ func storeSnapshot(ctx context.Context, cfg config.BrainConfig) ([]byte, error) 
 	return b.Bytes(), err
 }
 
-// addDir adds the files of the brain's directory, except the store, images, logs, charts and the files for membership
-// in a group of brains. addDir skips temporary files, and files that are deleted in the meantime.
+// addDir adds the files of the brain's directory, except the store and its copies, images, logs, charts and the files for
+// membership in a group of brains. addDir skips temporary files, and files that are deleted in the meantime.
 func addDir(t *tar.Writer, dir string) error {
 	return filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		name, relErr := filepath.Rel(dir, path)
-		if d != nil && d.IsDir() && (name == state.ImagesDir || name == state.LogsDir || strings.HasPrefix(name, quorum.EtcdDir)) {
+		isStore := strings.HasPrefix(name, quorum.EtcdDir) || strings.HasPrefix(strings.TrimPrefix(name, "."), store.CopyPrefix)
+		if d != nil && d.IsDir() && (name == state.ImagesDir || name == state.LogsDir || isStore) {
 			return fs.SkipDir
 		}
 

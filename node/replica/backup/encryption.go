@@ -37,8 +37,7 @@ func Encrypt(w io.Writer, passphrase string) (io.WriteCloser, error) {
 func Decrypt(r io.Reader, passphrase func() (string, error)) (io.Reader, error) {
 	b := bufio.NewReader(r)
 	if start, _ := b.Peek(len(encryptedHeader)); !bytes.Equal(start, encryptedHeader) {
-		return nil, app.Invalid("this is not an encrypted backup: if an early build wrote it, " +
-			"restore it with that build, and upgrade by way of 0.2.0 and 0.3.0")
+		return b, nil // backups of format 1 needn't be encrypted, and Restore says if this is no backup
 	}
 
 	text, err := passphrase()

@@ -56,8 +56,11 @@ func TestEncryptedBackup(t *testing.T) {
 	if r := restore(saved[:len(saved)-1], "correct horse"); r.err == nil {
 		t.Error("restored an incomplete backup")
 	}
-	if r := restore(plain, ""); r.err == nil || !strings.Contains(r.err.Error(), "by way of 0.2.0") || r.asked {
+	if r := restore(plain, ""); r.err != nil || r.apps != 1 || r.asked {
 		t.Errorf("a backup that isn't encrypted: %+v", r)
+	}
+	if r := restore([]byte("some other file, which is long enough"), ""); r.err == nil || !strings.Contains(r.err.Error(), "not a backup") {
+		t.Errorf("another file: %+v", r)
 	}
 }
 

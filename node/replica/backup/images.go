@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"lattice/internal/backoff"
@@ -14,6 +15,7 @@ import (
 	"lattice/node/run"
 	"lattice/registry"
 	"lattice/store"
+	"lattice/store/migrations"
 )
 
 // imageWait is how long a backup waits for the brain to copy missing images.
@@ -36,6 +38,11 @@ func takeContent(ctx context.Context, cfg config.BrainConfig, pushed bool, snaps
 		}
 		if !quorum.Several(dir) {
 			c.images, err = registry.BackupFiles(filepath.Join(dir, state.ImagesDir), pushed)
+			for _, path := range migrations.BrainFiles(dir) { // the brain may not have run since its upgrade
+				if name, ok := strings.CutPrefix(path, state.ImagesDir+"/"); ok {
+					c.images = append(c.images, name)
+				}
+			}
 			return c, err
 		}
 

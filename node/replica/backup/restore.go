@@ -83,10 +83,6 @@ func RestoreWith(cfg config.Common, r io.Reader, replace bool, prepare func(*sto
 	if done.Info, err = extract(r, fresh); err != nil {
 		return RestoreResult{}, fmt.Errorf("read the backup: %w", err)
 	}
-	if done.Format < backupFormat || run.HasOldBrain(fresh) {
-		return RestoreResult{}, app.Invalid("the backup is from a version of Lattice before 0.2.0: restore it with version 0.2.0, %s",
-			app.DataUpgradePath)
-	}
 
 	done.Several = done.Several || quorum.Several(dir)
 	if done.Apps, err = verifyBackup(fresh, done.Several); err != nil {
@@ -222,9 +218,11 @@ func readBackupInfo(t *tar.Reader) (l Info, err error) {
 	if err := json.NewDecoder(io.LimitReader(t, 64<<10)).Decode(&l); err != nil {
 		return l, app.Invalid("can't read %s: %v", backupInfoFile, err)
 	}
-	if l.Format < 1 || l.Format > backupFormat {
-		return l, app.Invalid("it has format %d, but this version of lattice reads %d: use the version that wrote it (%s)",
-			l.Format, backupFormat, l.Version)
+	if l.Format < 1 {
+		return l, app.Invalid("%s names no format", backupInfoFile)
+	}
+	if l.Format > backupFormat || l.Schema > store.Schema {
+		return l, app.Invalid("it's from a newer version of Lattice: restore it with version %s or later", l.Version)
 	}
 	return l, nil
 }

@@ -162,18 +162,17 @@ func FuzzRestore(f *testing.F) {
 	})
 }
 
-func TestOldBackupsAreRefused(t *testing.T) {
-	// Version 0.2.0 writes the second kind if it backs up a brain that it has never started.
-	for info, file := range map[string]string{`{"format":1}`: storeFile, `{"format":2}`: "secrets.json"} {
+func TestNewerBackupsAreRefused(t *testing.T) {
+	for _, info := range []string{`{"format":99,"version":"7.1.0"}`, `{"format":2,"schema":99,"version":"7.1.0"}`} {
 		var b bytes.Buffer
 		w := tar.NewWriter(&b)
-		if err := errors.Join(addFile(w, backupInfoFile, []byte(info)), addFile(w, file, nil), w.Close()); err != nil {
+		if err := errors.Join(addFile(w, backupInfoFile, []byte(info)), addFile(w, storeFile, nil), w.Close()); err != nil {
 			t.Fatal(err)
 		}
 
 		_, err := Restore(config.Common{DataDir: t.TempDir()}, &b, false)
-		if err == nil || !strings.Contains(err.Error(), "restore it with version 0.2.0") {
-			t.Errorf("%s: got %v, want the way to upgrade", info, err)
+		if err == nil || !strings.Contains(err.Error(), "restore it with version 7.1.0 or later") {
+			t.Errorf("%s: got %v, want the version to use", info, err)
 		}
 	}
 }

@@ -71,6 +71,10 @@ type Config struct {
 	// Announced returns the name of the living node that has announced the latest term by gossip, or "", and a channel
 	// that is closed when that may have changed. Optional.
 	Announced func() (string, <-chan struct{})
+
+	// AwaitedUpgrade returns when the brains have last put off leading until one of them is upgraded. Connections wait for that, as
+	// they do for the start of a single brain. Optional.
+	AwaitedUpgrade func() time.Time
 }
 
 // Ports serves the API and SSH ports of a brain, and is safe for concurrent use.
@@ -313,6 +317,10 @@ func (p *Ports) route(ctx context.Context, c *conn, local chan net.Conn) bool {
 	began := time.Now()
 	for ctx.Err() == nil && !c.evicted() {
 		v := p.view.Load()
+		if p.cfg.AwaitedUpgrade != nil && p.cfg.AwaitedUpgrade().After(began) {
+			began = p.cfg.AwaitedUpgrade()
+		}
+
 		until := began.Add(leaderWait)
 		if v.leader.Name == "" {
 			until = v.since.Add(electionWait)

@@ -17,7 +17,7 @@ import (
 // Names in the brain's directory. If MemberFile exists, the state is in EtcdDir, and otherwise in StoreFile. So writing
 // or deleting that single file moves the store atomically, even if the power fails.
 const (
-	StoreFile  = "brain.db"
+	StoreFile  = store.FileName
 	MemberFile = "member.json"
 	EtcdDir    = "etcd"
 

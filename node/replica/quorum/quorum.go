@@ -21,6 +21,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"lattice/api"
 	"lattice/app"
@@ -51,6 +52,8 @@ type Quorum struct {
 	cfg    Config
 	roster atomic.Pointer[Roster] // nil: this brain doesn't lead
 	failed chan error             // ends Run
+
+	awaitedUpgrade atomic.Pointer[time.Time] // see AwaitedUpgrade
 
 	replaced      notify.Broadcast // sent when member is replaced
 	brainsChanged notify.Broadcast
@@ -118,9 +121,9 @@ func (q *Quorum) Campaign(ctx context.Context) (*store.Store, error) {
 	for {
 		replaced := q.replaced.Changed()
 		if m, _ := q.current(); m != nil {
-			backend, err := m.campaign(ctx)
+			backend, err := q.campaignWhenAllowed(ctx, m)
 			if err == nil {
-				return store.New(backend, key)
+				return store.New(backend, key, q.cfg.Dir)
 			}
 			if m.ended.Err() == nil {
 				return nil, err

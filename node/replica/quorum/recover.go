@@ -168,7 +168,7 @@ func writeStore(path string, values map[string][]byte, prepare func(*store.Store
 		return errors.Join(fmt.Errorf("write %s: %w", path, err), file.Close())
 	}
 
-	s, err := store.New(file, file.Key())
+	s, err := store.New(file, file.Key(), filepath.Dir(path))
 	if err != nil {
 		return err
 	}

@@ -207,12 +207,23 @@ func successor(all []control.Peer, self string) (best control.Peer, ok bool) {
 		if p.Name == self || p.Problem != "" {
 			continue
 		}
-		if !ok || (p.Willing && !best.Willing) || (p.Willing == best.Willing && p.Lag < best.Lag) {
+		if !ok || isBetterLeader(p, best) {
 			best = p
 			ok = true
 		}
 	}
 	return best, ok
+}
+
+// isBetterLeader prefers a willing brain, and among those a newer version: an older one may be willing, but can't read a migrated store.
+func isBetterLeader(p, other control.Peer) bool {
+	switch {
+	case p.Willing != other.Willing:
+		return p.Willing
+	case p.Schema != other.Schema:
+		return p.Schema > other.Schema
+	}
+	return p.Lag < other.Lag
 }
 
 // HandOver transfers Raft's leadership to another member, if this member is the leader.

@@ -34,6 +34,7 @@ type report struct {
 	Applied uint64   `json:"applied"` // index in Raft's log
 	Willing bool     `json:"willing"`
 	Full    bool     `json:"full"`
+	Schema  int      `json:"schema"`
 }
 
 // A sighting holds the results of probing a member.
@@ -53,6 +54,7 @@ func (s *Server) report() report {
 		Applied: s.etcd.AppliedIndex(),
 		Willing: time.Since(s.willingAt) < patience,
 		Full:    disk.Total > 0 && disk.Free < minFreeBytes,
+		Schema:  s.cfg.Schema,
 	}
 }
 
@@ -173,6 +175,7 @@ func (s *Server) status() control.Status {
 			Lag:     v.lag,
 			Willing: v.Willing && !v.silent,
 			Full:    v.Full && !v.silent,
+			Schema:  v.Schema,
 		})
 	}
 

@@ -19,6 +19,7 @@ const ExitRemoved = 3
 // Start is the argument of Server.Start, which must be the first call.
 type Start struct {
 	Dir, Name, Listen string
+	Schema            int // the newest schema of the store that the brain reads
 	Self              Self
 	TLS               TLS
 	New               bool
@@ -66,6 +67,7 @@ type Peer struct {
 	Lag     uint64 // how many Raft log entries the member is behind; 0 before the first response
 	Willing bool   // the member's brain leads, or is waiting to lead
 	Full    bool   // the member's disk is nearly full
+	Schema  int    // the newest schema of the store that the member's brain reads; 0 if it has never said
 }
 
 // A Term is the random value of the leader's key during a term.
