@@ -94,6 +94,10 @@ etcd-soak: ## three members of etcd under random faults, with slow disks, and wi
 three-machines-test: test-long-deps build build/e2e.test ## three brains under load: power cuts, partitions, full disks, restarts, an upgrade, shrinking
 	$(E2E) -test.parallel 2 -test.v -test.run '^TestThreeMachines'
 
+.PHONY: release-data
+release-data: test-long-deps build build/e2e.test ## write the missing archives of what releases store, in store/migrations/testdata
+	unshare --uts sh -c 'hostname one && $(E2E) -test.v -test.run "^TestWriteDataOfReleases$$"'
+
 CUTS ?= 200
 
 .PHONY: power-test

@@ -41,3 +41,15 @@ func (r Release) String() string { return builds[r].name }
 func (r Release) Binary(top string) string {
 	return filepath.Join(top, "build", "base", builds[r].commit, "bin", "lattice")
 }
+
+// Archive returns the path of the release's test data. top is the path of the repository.
+func (r Release) Archive(top string) string {
+	return filepath.Join(top, "store", "migrations", "testdata", r.String()+".tar.gz")
+}
+
+// These are the same for all that fill.sh stores.
+const (
+	Cell          = "one"       // the name of the first machine
+	Services      = "10.99.0.9" // the address of the machine with the private registry and the receivers
+	RoutePassword = "open-sesame"
+)
