@@ -105,11 +105,6 @@ type Runtime interface {
 	// or is larger than most bytes.
 	ReadFile(ctx context.Context, guid, path string, most int64) ([]byte, error)
 
-	// KeepVolume moves the data that a container wrote to the image's volume at path into dir, provided that dir is
-	// empty. Only Remove may be called afterwards. KeepVolume does nothing if the container has no private directory at
-	// path.
-	KeepVolume(ctx context.Context, guid, path, dir string) error
-
 	// List returns all containers of this cell, running or stopped.
 	List(ctx context.Context) ([]Container, error)
 }
@@ -304,4 +299,7 @@ type Container struct {
 	Attachment Attachment
 	Running    bool // false if the process has ended or is frozen
 	Started    time.Time
+
+	// IsOutdated means that a version before 0.4.0 has started the container. Only stopping and removing it is sure to work.
+	IsOutdated bool
 }

@@ -89,7 +89,7 @@ func trustedPaths() map[string]string {
 			cells/containerd/attach.go cells/containerd/exec_fifo.go cells/containerd/exec_process.go cells/containerd/exec_sync.go
 			cells/containerd/exit_status.go cells/containerd/list.go cells/containerd/task_cleanup.go
 			cells/containerd/task.go:awaitNamespaces cells/containerd/exec.go:killLeftoverExecs
-			cells/containerd/keep_volume.go:stageImageVolume cells/containerd/recovery.go cells/containerd/kept.go
+			cells/containerd/outdated.go cells/containerd/recovery.go cells/containerd/kept.go
 			cells/volumes/volumes.go:Open cells/volumes/volumes.go:sync cells/volumes/volumes.go:prepareImage cells/volumes/btrfs
 			cells/volumes/image.go cells/volumes/desired.go cells/volumes/space.go cells/volumes/convert.go:move cells/volumes/convert.go:retire
 			cells/volumes/disk_probe.go

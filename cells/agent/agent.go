@@ -172,6 +172,8 @@ type Agent struct {
 	unrecorded []cells.Container // which may be theirs
 	foundKept  []string          // the kept files at the start, until the brain has said which it wants
 
+	outdated map[string]bool // by GUID, see cells.Container; constant once the instances are restored
+
 	volumeClaims *volumeClaims
 	leases       leaseEnforcer
 	clients      clientLog
@@ -283,7 +285,9 @@ func (a *Agent) restoreInstances(ctx context.Context) error {
 		known[rec.GUID] = true
 	}
 
+	a.outdated = map[string]bool{}
 	for _, c := range found {
+		a.outdated[c.GUID] = c.IsOutdated
 		switch {
 		case known[c.GUID]:
 		case damaged:

@@ -61,25 +61,29 @@ func TestStopGraceOfRunningInstance(t *testing.T) {
 	}
 }
 
-// Volumes of the image that the brain learns of while the instance runs get their content when
-// the container is removed.
-func TestLateImageVolumeIsKept(t *testing.T) {
-	h := &fakeHost{dir: t.TempDir(), apps: true, volumes: t.TempDir(), containers: map[string]*cells.Exit{}}
-	b, _ := runAgent(t, h)
-	w := appWork(time.Second, true)
-	w.Assignments[0].App.Volumes = nil
-	w.Assignments[0].Volumes = nil
-	b.work <- w
-	b.waitFor(t, "runs", inState(app.Running))
-	late := appWork(time.Second, false)
-	late.Assignments[0].App.Volumes = nil
-	late.Assignments[0].App.ImageVolumes = []string{"/data"}
-	late.Assignments[0].Volumes = []app.AssignedVolume{{ID: "aaaaaaaa", Name: "path_data"}}
-	b.sendAndWait(late)
-	b.work <- wire.CellDesiredState{StoreID: "s"}
-	b.waitFor(t, "is stopped", gone)
-	if want := "/data in db.path_data.0.aaaaaaaa"; h.kept != want {
-		t.Errorf("got %q, want %q", h.kept, want)
+// Also a Compose service that never restarts by itself runs again, and the old container is gone before the new one starts.
+func TestOutdatedContainersAreReplaced(t *testing.T) {
+	for _, isCompose := range []bool{false, true} {
+		h := &fakeHost{dir: t.TempDir(), apps: true, volumes: t.TempDir(), containers: map[string]*cells.Exit{}}
+		w := appWork(time.Minute, false)
+		w.Assignments[0].App.Compose = isCompose
+		w.Assignments[0].App.Restart = app.RestartNever
+
+		b, stop := runAgent(t, h)
+		b.work <- w
+		h.outdated = b.waitFor(t, "runs", inState(app.Running)).GUID
+		stop()
+
+		h.onMoment = func(moment string) {
+			if all, _ := h.List(t.Context()); moment == "before start" && len(all) > 0 {
+				t.Errorf("a container starts beside %v", all)
+			}
+		}
+		b, _ = runAgent(t, h)
+		now := b.waitFor(t, "runs anew", func(in *app.Instance) bool { return inState(app.Running)(in) && in.GUID != h.outdated })
+		if h.starts != 2 || h.grace != time.Minute || now.Crashes != 0 {
+			t.Errorf("Compose %t: %d starts, %d crashes and a grace of %s", isCompose, h.starts, now.Crashes, h.grace)
+		}
 	}
 }
 

@@ -91,10 +91,16 @@ func (in *instance) save(_ context.Context, s *lifecycle.State) error {
 	return in.agent.records.save(s.Record)
 }
 
+// errOutdated is why the container of an app is replaced after an upgrade. That of a task may finish, because it can't start again.
+var errOutdated = &causedError{errors.New("a version of Lattice before 0.4.0 has started the container"), "", lifecycle.FailureRecalled}
+
 // watch returns why the running container has to be stopped, or the error of ctx.
 func (in *instance) watch(ctx context.Context, s *lifecycle.State) error {
 	if s.IsTask() {
 		return firstError(ctx, s, in.enforceDiskQuota, in.watchVolumes, in.watchBuildRoom, in.watchForkRoom)
+	}
+	if in.agent.outdated[s.GUID] {
+		return errOutdated
 	}
 	return firstError(ctx, s, in.enforceDiskQuota, in.watchVolumes, in.watchFiles, in.watchNetwork, in.watchUntilServing, in.monitorHealth,
 		in.watchForkRoom)
@@ -177,9 +183,6 @@ func (in *instance) removeContainer(ctx context.Context, s *lifecycle.State) err
 	cfg := &in.agent.cfg
 	var removed lifecycle.Removed
 	if s.GUID != "" {
-		if err := in.keepImageVolumes(ctx, s.GUID); err != nil {
-			return err
-		}
 		if err := cfg.Runtime.Remove(ctx, s.GUID); err != nil {
 			return err
 		}

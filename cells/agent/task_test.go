@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"maps"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -37,7 +36,7 @@ type fakeHost struct {
 	starts     int
 	result     string
 	grace      time.Duration       // of the last container that was stopped
-	kept       string              // what KeepVolume was last asked to keep
+	outdated   string              // the GUID of a container that is listed as outdated
 	startErr   error               // returned by the next starts
 	failures   int                 // number of starts that fail with startErr; 0: all
 	onMoment   func(moment string) // called at certain moments
@@ -143,16 +142,6 @@ func (*fakeHost) ImageOf(context.Context, string) (cells.Image, error) { return 
 
 func (*fakeHost) DiskIO(string) int64 { return 0 }
 
-func (h *fakeHost) KeepVolume(_ context.Context, guid, path, dir string) error {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if _, ok := h.containers[guid]; !ok {
-		return errors.New("the container is gone already")
-	}
-	h.kept = path + " in " + filepath.Base(dir)
-	return nil
-}
-
 func (h *fakeHost) ReadFile(context.Context, string, string, int64) ([]byte, error) {
 	h.reach("read")
 	return []byte(h.result), nil
@@ -170,7 +159,7 @@ func (h *fakeHost) List(context.Context) (all []cells.Container, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for guid := range h.containers {
-		all = append(all, cells.Container{GUID: guid})
+		all = append(all, cells.Container{GUID: guid, IsOutdated: guid == h.outdated})
 	}
 	return all, nil
 }

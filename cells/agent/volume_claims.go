@@ -310,28 +310,6 @@ func (in *instance) openVolume(v app.Volume) (dir string, err error) {
 	return dir, err
 }
 
-// keepImageVolumes saves the data that a container wrote to the image's volumes, if the container started before named
-// volumes were assigned. Such a container may have run through several upgrades, and has the only copy of that data.
-func (in *instance) keepImageVolumes(ctx context.Context, guid string) error {
-	as := in.assignment()
-	for _, v := range as.App.NamedVolumes() {
-		i := slices.IndexFunc(as.Volumes, func(o app.AssignedVolume) bool { return o.Name == v.Source && !o.MustExist })
-		if i < 0 || !slices.Contains(as.App.ImageVolumes, v.Path) {
-			continue
-		}
-
-		dir, err := in.agent.cfg.Volumes.Open(as.Volumes[i].ID, v.Key(as.App.Name, as.Index), false)
-		if err != nil {
-			return err
-		}
-		if err := in.agent.cfg.Runtime.KeepVolume(ctx, guid, v.Path, dir); err != nil {
-			return err
-		}
-	}
-
-	return nil
-}
-
 // restoreVolumeClaims registers the volumes of an instance that an earlier
 // process started.
 func (a *Agent) restoreVolumeClaims(as wire.Assignment) {

@@ -156,7 +156,7 @@ func (r *Runtime) createVolumes(ctx context.Context, s cells.Spec, img *image, u
 			if v.path == "/" {
 				return errors.New("/ can't be a volume")
 			}
-			if v.dir, err = r.ownFile(s, name, func() error { return createVolume(ctx, v, root, uidBase) }); err != nil {
+			if v.dir, err = r.ownFile(s, name, func() error { return r.createVolume(ctx, s, v, root, uidBase) }); err != nil {
 				return fmt.Errorf("volume %s: %w", v.path, err)
 			}
 			vols = append(vols, v)
@@ -167,14 +167,14 @@ func (r *Runtime) createVolumes(ctx context.Context, s cells.Spec, img *image, u
 	return vols, err
 }
 
-func createVolume(ctx context.Context, v volume, image *safefs.Dir, uidBase uint32) error {
+func (r *Runtime) createVolume(ctx context.Context, s cells.Spec, v volume, image *safefs.Dir, uidBase uint32) error {
 	dir, err := safefs.Make(v.dir, 0o755)
 	if err != nil {
 		return err
 	}
 	defer dir.Close()
 
-	content, err := openInImage(image, v.path)
+	content, err := r.openFirstContent(s, image, v.path)
 	if content != nil {
 		defer content.Close()
 		err = tarball.Copy(dir, content)

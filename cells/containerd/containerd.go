@@ -73,6 +73,8 @@ type Runtime struct {
 
 	memoryBudget int64 // the limit of all containers together, in bytes; 0: none
 
+	outdated map[string]bool // by GUID, see findOutdated; constant after Open
+
 	images   *imageCache
 	ids      *idRanges
 	sockets  registrySockets
@@ -82,7 +84,6 @@ type Runtime struct {
 	prewarming     sync.Mutex   // held by prewarmCgroups
 	unpacking      sync.Mutex   // held while lattice-builder is unpacked
 	pinnedRoots    sync.Map     // by GUID: *os.File, see pinRootfs
-	pausedTasks    sync.Map     // the GUIDs of the containers that containerd has paused, see resumeTask
 	unsavedExits   sync.Map     // by GUID: cells.Exit, see saveExit
 	checking       sync.Mutex   // held while an unpacked layer is checked
 	scanning       sync.Mutex   // held while all blobs are checked; guards blobsDropped

@@ -12,12 +12,12 @@
 //	Root/io.containerd.*      containerd's content, snapshots and metadata
 //	Root/containers/GUID      hosts, hostname, resolv.conf and volumes of a container
 //	Root/kept/ID              writable files that outlive a container, see kept.go
+//	Root/inherited/APP.INDEX  volumes on their way from an outdated container to the next, see outdated.go
 //	Root/mounts               images that are mounted for a moment to read files
 //	State/io.containerd.*     bundles of running containers
 //	State/layers, mounts      temporary mounts on the host while a container starts
 //	State/s                   sockets of the shims
 //	State/shims               working directory of the shims
-//	State/ttrpc.sock          receives events from the shims
 //	LogRoot/GUID              output of a container, written by the shim
 //	cgroup /lattice/ID/GUID   ID is the last part of State
 //

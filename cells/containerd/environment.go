@@ -11,9 +11,6 @@ import (
 	"github.com/containerd/plugin"
 	"github.com/containerd/typeurl/v2"
 	"github.com/opencontainers/runtime-spec/specs-go"
-
-	"lattice/cells"
-	"lattice/internal/safefs"
 )
 
 // A container's environment has secrets, and containerd keeps the spec in a database on the disk. So the database gets
@@ -62,28 +59,9 @@ func (m taskManager) Create(ctx context.Context, id string, opts runtime.CreateO
 
 // fullSpec returns the spec of a container with its environment. If the container has no task, the error
 // may be fs.ErrNotExist.
-func (r *Runtime) fullSpec(ctx context.Context, c client.Container) (spec *specs.Spec, err error) {
+func (r *Runtime) fullSpec(ctx context.Context, c client.Container) (*specs.Spec, error) {
 	if r.server == nil {
-		spec, err = c.Spec(ctx)
-	} else {
-		spec, err = oci.ReadSpec(filepath.Join(r.bundleDir(), c.ID(), oci.ConfigFilename))
+		return c.Spec(ctx)
 	}
-	if err != nil {
-		return nil, err
-	}
-
-	// A container whose lattice-init was started with -env has VCAP_SERVICES in a file.
-	if p := spec.Process; len(p.Args) > 1 && p.Args[0] == cells.InitPath && p.Args[1] == "-env" {
-		var variable []byte
-		err := safefs.In(r.secretsDir(c.ID()), func(dir *safefs.Dir) (err error) {
-			variable, err = dir.ReadFile("lattice-env", 16<<20)
-			return err
-		})
-		if err != nil {
-			return nil, err
-		}
-		p.Env = append(p.Env, string(variable))
-	}
-
-	return spec, nil
+	return oci.ReadSpec(filepath.Join(r.bundleDir(), c.ID(), oci.ConfigFilename))
 }

@@ -185,7 +185,7 @@ func (r *Runtime) killLeftoverExec(ctx context.Context, guid, id string) error {
 	if err != nil {
 		return err
 	}
-	if err := r.thaw(ctx, guid); err != nil { // or it couldn't end
+	if err := r.thaw(guid); err != nil { // or it couldn't end
 		return err
 	}
 	return (&execProcess{runtime: r, guid: guid, task: p}).killAndDelete(ctx)

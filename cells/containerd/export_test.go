@@ -3,6 +3,7 @@ package containerd
 import (
 	"context"
 
+	"github.com/containerd/containerd/v2/core/containers"
 	"github.com/containerd/containerd/v2/core/snapshots"
 )
 
@@ -11,6 +12,12 @@ func (r *Runtime) StopSpareShim() {
 	if r.shims != nil {
 		r.shims.stopSpare()
 	}
+}
+
+// RemoveIDOwner makes a container look like one that predatesNamedVolumes.
+func (r *Runtime) RemoveIDOwner(ctx context.Context, guid string) error {
+	_, err := r.client.ContainerService().Update(r.context(ctx), containers.Container{ID: guid}, "labels."+labelIDOwner)
+	return err
 }
 
 // RemoveFingerprints makes the unpacked layers look as if they were unpacked without being synced and labelled.

@@ -52,14 +52,14 @@ func TestHighIDs(t *testing.T) {
 		t.Errorf("on the disk it belongs to %s", got)
 	}
 
-	// So do those in a volume of the image that becomes a named one.
+	// So do those in a volume of the image that a named one inherits.
 	kept := filepath.Join(t.TempDir(), "kept")
 	if err := os.Mkdir(kept, 0o755); err != nil {
 		t.Fatal(err)
 	}
 	start(t, r, "own", func(s *cells.Spec) { s.Volumes = []string{"/big"} }, "exit", "0")
 	wait(t, r, "own")
-	if err := errors.Join(r.KeepVolume(t.Context(), "own", "/big", kept), r.Remove(t.Context(), "own")); err != nil {
+	if err := errors.Join(r.RemoveIDOwner(t.Context(), "own"), r.Remove(t.Context(), "own")); err != nil {
 		t.Error(err)
 	}
 	expect("kept", user(cells.Mount{Dir: kept, Path: "/big"}))

@@ -35,6 +35,7 @@ func (r *Runtime) List(ctx context.Context) ([]cells.Container, error) {
 			return nil, err
 		}
 		c.Running = states[rec.ID].GetStatus() == task.Status_RUNNING && !r.IsFrozen(rec.ID)
+		c.IsOutdated = r.outdated[rec.ID]
 		out = append(out, c)
 	}
 	return out, nil
@@ -83,6 +84,7 @@ func (r *Runtime) restoreContainers(ctx context.Context, exits map[string]cells.
 		return err
 	}
 
+	r.outdated = r.findOutdated(records)
 	known := map[string]bool{}
 	var unfinished []string
 	var kept []cells.Attachment
@@ -99,9 +101,6 @@ func (r *Runtime) restoreContainers(ctx context.Context, exits map[string]cells.
 		}
 
 		r.ids.restore(cmp.Or(rec.Labels[labelIDOwner], c.App), c.GUID, uint32(base))
-		if state == task.Status_PAUSED || state == task.Status_PAUSING {
-			r.pausedTasks.Store(c.GUID, true)
-		}
 		if state == task.Status_RUNNING || state == task.Status_PAUSED {
 			r.pinRootfs(c.GUID, states[rec.ID].Pid)
 		}

@@ -46,7 +46,7 @@ func (r *Runtime) addMounts(ctx context.Context, spec *specs.Spec, s cells.Spec,
 			out.GIDMappings = spec.Linux.GIDMappings
 		}
 		if !m.NFS {
-			if err := r.prepareVolume(ctx, s.GUID, img, m, &onDisk, owner); err != nil {
+			if err := r.prepareVolume(ctx, s, img, m, &onDisk, owner); err != nil {
 				return fmt.Errorf("volume at %s: %w", m.Path, err)
 			}
 		}
@@ -150,7 +150,7 @@ func (r *Runtime) supportsIDMap(dir string) bool {
 // prepareVolume copies the image's content into an empty volume, and moves the owners of the files to the ID range that
 // starts with owner. Where the image has nothing, a new volume belongs to the user of the container's process. A volume
 // with files of the user gets nothing of the image, like a directory mounted by Docker.
-func (r *Runtime) prepareVolume(ctx context.Context, guid string, img *image, m cells.Mount, u *user.ExecUser, owner uint32) error {
+func (r *Runtime) prepareVolume(ctx context.Context, s cells.Spec, img *image, m cells.Mount, u *user.ExecUser, owner uint32) error {
 	defer r.lockVolume(m.Dir)()
 
 	dir, err := safefs.Open(m.Dir)
@@ -175,7 +175,7 @@ func (r *Runtime) prepareVolume(ctx context.Context, guid string, img *image, m 
 
 	empty, err := dir.IsEmpty()
 	if err == nil && empty && m.Subpath == "" && !m.NoCopy {
-		err = r.withRootfs(ctx, guid, img, func(root *safefs.Dir) error { return fillFromImage(dir, root, m.Path, u) })
+		err = r.withRootfs(ctx, s.GUID, img, func(root *safefs.Dir) error { return r.fillVolume(s, dir, root, m.Path, u) })
 	}
 	if err != nil {
 		return err
@@ -183,7 +183,7 @@ func (r *Runtime) prepareVolume(ctx context.Context, guid string, img *image, m 
 	if err := chownTree(ctx, dir, owner); err != nil || m.Subpath == "" || m.NoCopy {
 		return err
 	}
-	return r.fillSubpath(ctx, guid, img, dir, m, owner)
+	return r.fillSubpath(ctx, s.GUID, img, dir, m, owner)
 }
 
 // fillSubpath copies what the image has at m.Path to the subpath of a volume, if that is an empty directory.
@@ -211,9 +211,9 @@ func (r *Runtime) fillSubpath(ctx context.Context, guid string, img *image, volu
 	})
 }
 
-// fillFromImage copies the image's content at path to a volume, completely or not at all.
-func fillFromImage(dir, image *safefs.Dir, path string, u *user.ExecUser) error {
-	content, err := openInImage(image, path)
+// fillVolume gives the empty volume at path its first content, completely or not at all.
+func (r *Runtime) fillVolume(s cells.Spec, dir, image *safefs.Dir, path string, u *user.ExecUser) error {
+	content, err := r.openFirstContent(s, image, path)
 	if err != nil {
 		return err
 	}

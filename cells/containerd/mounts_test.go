@@ -248,46 +248,28 @@ func TestNoKeyrings(t *testing.T) {
 	}
 }
 
-// TestKeepVolume: what a container wrote to a volume of its image becomes the
-// content of a named volume, once.
-func TestKeepVolume(t *testing.T) {
+func TestTheNextContainerInheritsVolumesThatPredateNamedOnes(t *testing.T) {
 	tier.Integration(t)
 	cfg := config(t)
 	r := open(t, cfg)
-	data := filepath.Join(t.TempDir(), "data")
-	if err := os.Mkdir(data, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	own := func(s *cells.Spec) { s.Volumes = []string{"/data"} }
 
-	run := func(guid string, change func(*cells.Spec)) {
-		t.Helper()
-		start(t, r, guid, change, "write", "/data/new", guid)
-		if e := wait(t, r, guid); e.Code != 0 {
-			t.Errorf("%s: exit code %d", guid, e.Code)
+	for name, successor := range map[string]func(*cells.Spec){
+		"own":   own,
+		"named": func(s *cells.Spec) { s.Mounts = []cells.Mount{{Dir: t.TempDir(), Path: "/data"}} },
+	} {
+		start(t, r, "old-"+name, own, "write", "/data/new", "text")
+		wait(t, r, "old-"+name)
+		if err := errors.Join(r.RemoveIDOwner(t.Context(), "old-"+name), r.Remove(t.Context(), "old-"+name)); err != nil {
+			t.Fatal(err)
 		}
-		if err := errors.Join(r.KeepVolume(t.Context(), guid, "/data", data), r.Remove(t.Context(), guid)); err != nil {
-			t.Error(err)
-		}
-	}
 
-	run("before", func(s *cells.Spec) { s.Volumes = []string{"/data"} })
-	check := func(want string) {
-		t.Helper()
-		b, err := os.ReadFile(filepath.Join(data, "new"))
-		if err != nil || string(b) != want {
-			t.Errorf("the volume has %q, %v, want %s", b, err, want)
+		got := describe(t, cfg, r, "next-"+name, successor, "/data").Owners
+		if got["/data"] != "1000:1000 drwxr-x---" || got["/data/file"] != "1000:10 -rw-r-----" || got["/data/new"] == "" {
+			t.Errorf("%s: the next container sees %v", name, got)
+		}
+		if got := describe(t, cfg, r, "later-"+name, own, "/data").Owners; got["/data/new"] != "" {
+			t.Errorf("%s: a later container sees %v", name, got)
 		}
 	}
-
-	check("before")
-	d := describe(t, cfg, r, "after", withMounts("other", cells.Mount{Dir: data, Path: "/data"}), "/data")
-	if d.Owners["/data"] != "1000:1000 drwxr-x---" || d.Owners["/data/file"] != "1000:10 -rw-r-----" || d.Owners["/data/new"] == "" {
-		t.Errorf("the next container sees %v", d.Owners)
-	}
-	if err := errors.Join(r.KeepVolume(t.Context(), "after", "/data", data), r.KeepVolume(t.Context(), "gone", "/data", data)); err != nil {
-		t.Error(err)
-	}
-
-	run("late", func(s *cells.Spec) { s.Volumes = []string{"/data"} })
-	check("before")
 }

@@ -10,10 +10,6 @@ import (
 	"syscall"
 	"time"
 
-	tasksapi "github.com/containerd/containerd/api/services/tasks/v1"
-	"github.com/containerd/containerd/api/types/task"
-	"github.com/containerd/errdefs/pkg/errgrpc"
-
 	"lattice/app"
 	"lattice/internal/backoff"
 )
@@ -58,7 +54,7 @@ func (r *Runtime) Pause(ctx context.Context, guid string) error {
 		err := writeCgroup(f.control, f.freeze)
 		switch {
 		case r.hasEnded(guid):
-			return errors.Join(fmt.Errorf("container %s: %w", guid, app.ErrNotFound), r.thaw(ctx, guid))
+			return errors.Join(fmt.Errorf("container %s: %w", guid, app.ErrNotFound), r.thaw(guid))
 		case err != nil:
 			return fmt.Errorf("pause container %s: %w", guid, err)
 		case r.IsFrozen(guid):
@@ -76,9 +72,9 @@ func (r *Runtime) Pause(ctx context.Context, guid string) error {
 }
 
 // Resume undoes Pause. Resuming a container that isn't paused is not an error.
-func (r *Runtime) Resume(ctx context.Context, guid string) error {
+func (r *Runtime) Resume(_ context.Context, guid string) error {
 	ended := r.hasEnded(guid)
-	if err := r.thaw(ctx, guid); err != nil || !ended {
+	if err := r.thaw(guid); err != nil || !ended {
 		return err
 	}
 	return fmt.Errorf("container %s: %w", guid, app.ErrNotFound)
@@ -95,11 +91,7 @@ func (r *Runtime) hasEnded(guid string) bool {
 }
 
 // thaw is Resume for a container that may have ended.
-func (r *Runtime) thaw(ctx context.Context, guid string) error {
-	if err := r.resumeTask(ctx, guid); err != nil {
-		return fmt.Errorf("resume container %s: %w", guid, err)
-	}
-
+func (r *Runtime) thaw(guid string) error {
 	f := r.freezerOf(guid)
 	if err := writeCgroup(f.control, f.thaw); err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENODEV) {
 		return fmt.Errorf("resume container %s: %w", guid, err)
@@ -111,24 +103,5 @@ func (r *Runtime) thaw(ctx context.Context, guid string) error {
 		}
 	}
 	r.ClearAlarm(guid)
-	return nil
-}
-
-// resumeTask resumes a container that was found paused through containerd. Its shim refuses commands until then.
-func (r *Runtime) resumeTask(ctx context.Context, guid string) error {
-	if _, paused := r.pausedTasks.Load(guid); !paused {
-		return nil
-	}
-
-	ctx = r.context(ctx)
-	tasks := r.client.TaskService()
-	if _, err := tasks.Resume(ctx, &tasksapi.ResumeTaskRequest{ContainerID: guid}); err != nil {
-		// containerd's error doesn't tell a failure from a container that runs or has ended.
-		now, _ := tasks.Get(ctx, &tasksapi.GetRequest{ContainerID: guid})
-		if now.GetProcess().GetStatus() == task.Status_PAUSED || ctx.Err() != nil {
-			return errgrpc.ToNative(err)
-		}
-	}
-	r.pausedTasks.Delete(guid)
 	return nil
 }

@@ -18,13 +18,17 @@ import (
 // step, so that the next call has less to do.
 func (r *Runtime) Remove(ctx context.Context, guid string) error {
 	ctx = r.context(ctx)
-	err := r.thaw(ctx, guid)
+	err := r.thaw(guid)
 	if err != nil {
 		return fmt.Errorf("remove container %s: %w", guid, err)
 	}
 	err = r.deleteTask(ctx, guid)
 	if err != nil {
 		// Keep everything that the process may still be using.
+		return fmt.Errorf("remove container %s: %w", guid, err)
+	}
+
+	if err := r.bequeathVolumes(ctx, guid); err != nil {
 		return fmt.Errorf("remove container %s: %w", guid, err)
 	}
 

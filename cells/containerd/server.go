@@ -7,7 +7,6 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -29,7 +28,6 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/containerd/plugin"
 	"github.com/containerd/plugin/registry"
-	"github.com/containerd/ttrpc"
 
 	"lattice/internal/atomicfile"
 
@@ -53,16 +51,12 @@ const sharedState = "/run/lattice"
 type server struct {
 	root        string
 	address     string // the names of the shims' sockets are derived from it; nothing listens there
-	events      string // the socket that receives events from the shims
 	shimSockets string
 	plugins     *plugin.Set
 	stop        context.CancelFunc // stops the background work of the plugins
-	ttrpc       *ttrpc.Server
-	served      sync.WaitGroup
 }
 
-// startServer initializes the plugins, connects to the running shims and
-// listens for their events.
+// startServer initializes the plugins, and connects to the running shims.
 func startServer(ctx context.Context, root, state string, log *slog.Logger) (_ *server, err error) {
 	if err := atomicfile.MkdirAll(root, 0o700); err != nil {
 		return nil, fmt.Errorf("create containerd's directory: %w", err)
@@ -75,7 +69,6 @@ func startServer(ctx context.Context, root, state string, log *slog.Logger) (_ *
 	s := &server{
 		root:        root,
 		address:     filepath.Join(state, "grpc.sock"),
-		events:      filepath.Join(state, "ttrpc.sock"),
 		shimSockets: filepath.Join(state, "s"),
 		plugins:     plugin.NewPluginSet(),
 		stop:        stop,
@@ -103,7 +96,7 @@ func startServer(ctx context.Context, root, state string, log *slog.Logger) (_ *
 	if err := s.createSandbox(ctx); err != nil {
 		return nil, fmt.Errorf("record containerd's sandbox: %w", err)
 	}
-	return s, s.listen(ctx, s.events)
+	return s, nil
 }
 
 // createSandbox creates the record of sandboxID if it isn't there.
@@ -169,7 +162,7 @@ func (s *server) init(ctx context.Context, reg plugin.Registration, root, state 
 		plugins.PropertyRootDir:      filepath.Join(root, uri),
 		plugins.PropertyStateDir:     filepath.Join(state, uri),
 		plugins.PropertyGRPCAddress:  s.address,
-		plugins.PropertyTTRPCAddress: s.events,
+		plugins.PropertyTTRPCAddress: s.address,
 	})
 
 	ic.RegisterReadiness = func() func() { return func() {} }
@@ -198,49 +191,10 @@ func (s *server) init(ctx context.Context, reg plugin.Registration, root, state 
 	}
 }
 
-// listen opens the socket that receives events from shims. Only those that have run since version 0.3.0 send any.
-func (s *server) listen(ctx context.Context, path string) error {
-	srv, err := ttrpc.NewServer(ttrpc.WithServerHandshaker(ttrpc.UnixSocketRequireSameUser()))
-	if err != nil {
-		return fmt.Errorf("create the server for the shims: %w", err)
-	}
-
-	for _, p := range s.plugins.GetAll() {
-		i, err := p.Instance()
-		if svc, ok := i.(interface{ RegisterTTRPC(*ttrpc.Server) error }); ok && err == nil {
-			if err := svc.RegisterTTRPC(srv); err != nil {
-				return fmt.Errorf("register %s: %w", p.Registration.URI(), err)
-			}
-		}
-	}
-
-	// The database is locked by now, so an existing socket is stale.
-	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("remove the old socket for the shims: %w", err)
-	}
-
-	l, err := net.Listen("unix", path)
-	if err != nil {
-		return fmt.Errorf("listen for the shims: %w", err)
-	}
-	if err := os.Chmod(path, 0o600); err != nil {
-		return errors.Join(fmt.Errorf("set permissions of the shims' socket: %w", err), l.Close())
-	}
-
-	s.ttrpc = srv
-	s.served.Go(func() { _ = srv.Serve(ctx, l) }) // returns when close closes the listener
-	return nil
-}
-
 // close stops the server. Shims and containers keep running.
 func (s *server) close(log *slog.Logger) error {
 	var errs []error
 	s.stop()
-	if s.ttrpc != nil {
-		errs = append(errs, s.ttrpc.Close())
-		s.served.Wait()
-	}
-
 	for _, p := range slices.Backward(s.plugins.GetAll()) {
 		i, err := p.Instance()
 		if c, ok := i.(io.Closer); ok && err == nil {

@@ -36,7 +36,7 @@ const (
 	labelApp        = "lattice/app"
 	labelIndex      = "lattice/index"
 	labelIDBase     = "lattice/id-base"  // first host user ID
-	labelIDOwner    = "lattice/id-owner" // see idOwner; a container may lack it
+	labelIDOwner    = "lattice/id-owner" // see idOwner and predatesNamedVolumes
 	labelAttachment = "lattice/lease"    // JSON
 	labelStarted    = "lattice/started"  // RFC 3339
 	labelBuild      = "lattice/build"    // cells.BuildKind
@@ -147,6 +147,7 @@ func (r *Runtime) Start(ctx context.Context, s cells.Spec) (err error) {
 
 	p.mark("start")
 	p.log()
+	r.dropInherited(s)
 	return nil
 }
 

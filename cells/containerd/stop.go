@@ -79,7 +79,7 @@ func (r *Runtime) Stop(ctx context.Context, guid, name string, grace time.Durati
 	if err := r.sendSignal(ctx, guid, sig); err != nil {
 		return false, err
 	}
-	if err := r.thaw(ctx, guid); err != nil { // only now, so that a container that is killed writes nothing more
+	if err := r.thaw(guid); err != nil { // only now, so that a container that is killed writes nothing more
 		return false, err
 	}
 

@@ -167,7 +167,7 @@ func movedBrain(j auth.CredentialsFile, members []cluster.Member) (urls []string
 }
 
 // pastFormerBrain returns saved and then the URLs of the brains, if gossip has a member at saved's host, but no brain.
-// Otherwise the result is nil. Version 0.3.0 could save such a URL when two brains were removed at once.
+// Otherwise the result is nil. That member is a former brain, and will never answer at saved.
 func pastFormerBrain(saved string, members []cluster.Member) []string {
 	u, err := url.Parse(saved)
 	if err != nil {

@@ -346,9 +346,6 @@ func (h *Host) DiskUsage(_ context.Context, guid string) (size int64, err error)
 	return size, nil
 }
 
-// KeepVolume does nothing, because images have no volumes.
-func (*Host) KeepVolume(context.Context, string, string, string) error { return nil }
-
 // ReadFile returns a file that Process.WriteFile has written.
 func (h *Host) ReadFile(_ context.Context, guid, path string, most int64) ([]byte, error) {
 	c := h.find(guid)

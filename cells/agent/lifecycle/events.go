@@ -327,7 +327,7 @@ const (
 	FailureExit        FailureKind = iota + 1 // the process ended, and the exit code is known
 	FailureFinal                              // a task's start that must not be repeated: the task is to blame, or may have run
 	FailureNetworkGone                        // the container whose network the instance shares has ended
-	FailureRecalled                           // a volume's directory has to be replaced
+	FailureRecalled                           // the container, or a volume's directory, has to be replaced
 	FailureNoRoom                             // a build is filling the disk, and is killed at once
 	FailureEvicted                            // a fork is in the way of other apps, is killed at once, and starts again later
 
