@@ -27,7 +27,7 @@ type Directory struct {
 // The parts of the data directory. Every node has a cell's directory, whose format also covers the files beside the two.
 var (
 	BrainDirectory = Directory{name: "brain"}
-	CellDirectory  = Directory{name: "cell"}
+	CellDirectory  = Directory{name: "cell", steps: []func(string) error{cellToFormat2}}
 )
 
 // format returns the format that this version writes.

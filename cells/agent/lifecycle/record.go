@@ -49,9 +49,6 @@ type Record struct {
 
 	Container app.ContainerStatus `json:"container,omitzero"` // only for Compose services
 	Run       app.AttemptStatus   `json:"run,omitzero"`       // only for tasks; StartedAt is saved before the container starts
-
-	// Ended is no longer written, and means that an app's instance is Idle. Restore converts the field.
-	Ended *app.Instance `json:"ended,omitempty"`
 }
 
 // NewRecord returns the record of an instance that has never run on this cell. Earlier orders don't apply to the instance.

@@ -12,7 +12,7 @@ import (
 	"lattice/cells"
 )
 
-func TestRecordsOfVersion020(t *testing.T) {
+func TestRecordsWithFewFieldsAreResumed(t *testing.T) {
 	const healthy = `"guid": "g", "healthy_at": "2001-01-01T00:00:00Z"`
 	for _, tt := range []struct {
 		kind, fields string
@@ -22,11 +22,11 @@ func TestRecordsOfVersion020(t *testing.T) {
 		{"app", healthy, &container{guid: "g"}, "running"},
 		{"app", healthy + `, "paused": true`, &container{guid: "g", frozen: true}, "running"},
 		{"app", healthy + `, "frozen": "g"`, &container{guid: "g", frozen: true}, "running"},
-		{"app no", healthy + `, "ended": {"state": "COMPLETED", "cause": "completed"}`, nil, "completed"},
+		{"app no", `"idle": true, "cause": "completed"`, nil, "completed"},
 		{"app freezes", healthy + `, "sleep": {"guid": "g"}`, &container{guid: "g", frozen: true}, "sleeping"},
 		{"app stops", healthy + `, "sleep": {"guid": "g", "stopped": true}`, nil, "sleeping"},
 		{"service", healthy + `, "container": {"created_at": "2001-01-01T00:00:00Z", "paused": true}`, &container{guid: "g"}, "paused"},
-		{"task", `"guid": "g", "run": {"started_at": "2001-01-01T00:00:00Z", "ended_at": "2001-01-01T00:00:01Z"}`, nil, "completed"},
+		{"task", `"idle": true, "run": {"started_at": "2001-01-01T00:00:00Z", "ended_at": "2001-01-01T00:00:01Z"}`, nil, "completed"},
 	} {
 		w := newWorld(t, tt.kind, 0)
 		assignment, _ := json.Marshal(w.as)

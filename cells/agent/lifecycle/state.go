@@ -126,16 +126,6 @@ const (
 
 // Restore returns the state of an instance whose record an earlier process has saved, and the first actions.
 func Restore(r Record, cell Cell, found Found, now time.Time) (State, []Action) {
-	if r.Ended != nil {
-		r.Reason = r.Ended.Reason
-		r.Cause = r.Ended.Cause
-	}
-	if r.Ended != nil || !r.Run.EndedAt.IsZero() {
-		r.Ended = nil
-		r.Idle = true
-		r.Over = r.GUID != ""
-	}
-
 	m := resume(r, cell, found != FoundNothing, now)
 	if found == FoundAddress {
 		m.Phase = Removing // the earlier process may have left parts of the container
