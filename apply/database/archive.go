@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"lattice/app"
@@ -20,11 +21,26 @@ import (
 //	SYSTEM-SEGMENT-TIME-END.base.zst           a base backup that was complete at TIME, and needs the WAL from SEGMENT to END
 //	SYSTEM-SEGMENT-TIME-END-FROM-TENURE.span   this data was the database from FROM to TIME, when its WAL had reached END; a tar
 //	                                           file of the server's settings at that time
+//	format-NUMBER                              an empty file with the archive's format
 //
 // A tenure lasts until the database gets other data, or the same data on another cell. No span covers what a failover or a rollback has
 // lost, so those times are refused instead of being restored without some of their commits.
 
 const segmentBytes = 16 << 20
+
+// archiveFormat is the format of an archive that this version writes.
+const archiveFormat = 1
+
+// checkArchiveFormat returns an app.ErrNewerFormat if a file's name marks its archive as newer than archiveFormat.
+func checkArchiveFormat(name string) error {
+	number, isMarker := strings.CutPrefix(name, "format-")
+	if !isMarker {
+		return nil
+	}
+
+	format, _ := strconv.Atoi(number) // another name marks nothing
+	return app.CheckFormat("the archive for point-in-time recovery", format, archiveFormat)
+}
 
 // writeDelay is how long a full segment may wait in the server's memory: the largest wal_writer_delay, and a margin for whole seconds.
 const writeDelay = 12 * time.Second

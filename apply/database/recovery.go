@@ -55,10 +55,18 @@ func (s *Server) list(ctx context.Context, r sessions.Request) (Inventory, error
 	if err := s.run(ctx, r, nil, &listing); err != nil {
 		return Inventory{}, err
 	}
+	return readListing(listing.String())
+}
 
-	text := listing.String()
+// readListing is parseInventory for an archive that this version can read as a whole.
+func readListing(text string) (Inventory, error) {
 	if len(text) > maxListing-maxMessage { // with a part of the files, the others would seem to be useless
 		return Inventory{}, errors.New("the archive has too many files")
+	}
+	for field := range strings.FieldsSeq(text) {
+		if err := checkArchiveFormat(field); err != nil {
+			return Inventory{}, err
+		}
 	}
 	return parseInventory(text), nil
 }
@@ -190,7 +198,7 @@ func pack(ctx context.Context, source FileReader, w io.Writer) error {
 
 	err := source(ctx, func(name string, size int64, content io.Reader) error {
 		if _, ok := ParseArchiveFile(name); !ok {
-			return nil
+			return checkArchiveFormat(name)
 		}
 		if err := packed.WriteHeader(&tar.Header{Name: name, Size: size, Mode: 0o600}); err != nil {
 			return err
@@ -207,5 +215,6 @@ func pack(ctx context.Context, source FileReader, w io.Writer) error {
 func (s *Server) recoveryRequest(function string, args ...string) sessions.Request {
 	r := s.scriptRequest([]string{s.Template.Commands, s.Template.Recovery.Commands}, function, args)
 	r.Env = append(r.Env, "LATTICE_VOLUME="+s.Template.DataPath, "LATTICE_ARCHIVE="+path.Join(s.Template.DataPath, app.ArchiveDir))
+	r.Env = append(r.Env, fmt.Sprint("LATTICE_ARCHIVE_FORMAT=", archiveFormat))
 	return r
 }

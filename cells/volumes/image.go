@@ -3,6 +3,7 @@ package volumes
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -112,22 +113,42 @@ func (v *Volumes) imageDir(id string) imageDir { return imageDir(filepath.Join(v
 // loadImage reads the record of an image. entries lists v.dir.
 func (v *Volumes) loadImage(id string, entries []fs.DirEntry) *image {
 	im := &image{id: id, dir: v.imageDir(id), limitMB: -1}
-	err := atomicfile.ReadJSON(im.dir.record(), &im.rec)
-	if err == nil && !im.rec.Key.IsValid() {
-		err = fmt.Errorf("%s is missing or incomplete", im.dir.record())
-	}
-	if err != nil {
-		im.rec = record{}
-		im.damaged = fmt.Errorf("the record of its image can't be read, so Lattice leaves the image alone: %w; "+
-			"docs/concepts/volume-images.md says how to get the files out", err)
-		for _, e := range entries {
-			if other, k, ok := app.ParseVolumeDir(e.Name()); ok && other == id {
-				im.rec.Key = k
-			}
-		}
+	if im.rec, im.damaged = im.dir.readRecord(); im.damaged == nil {
+		return im
 	}
 
+	for _, e := range entries {
+		if other, k, ok := app.ParseVolumeDir(e.Name()); ok && other == id {
+			im.rec.Key = k
+		}
+	}
 	return im
+}
+
+// recordFormat is the format of a record, and of the layout of its image. An image has its own, because it can be moved to another cell.
+const recordFormat = 1
+
+func (d imageDir) readRecord() (rec record, err error) {
+	data, err := os.ReadFile(d.record())
+	if err := app.CheckFormat(d.record(), app.FormatOf(data), recordFormat); err != nil {
+		return record{}, err
+	}
+
+	if err == nil && (json.Unmarshal(data, &rec) != nil || !rec.Key.IsValid()) {
+		err = fmt.Errorf("%s is %w", d.record(), atomicfile.ErrDamaged)
+	}
+	if err != nil {
+		return record{}, fmt.Errorf("the record of its image can't be read, so Lattice leaves the image alone: %w; "+
+			"docs/concepts/volume-images.md says how to get the files out", err)
+	}
+	return rec, nil
+}
+
+func (d imageDir) writeRecord(rec record) error {
+	return atomicfile.WriteJSON(d.record(), struct {
+		app.FormatMarker
+		record
+	}{app.FormatMarker{Format: recordFormat}, rec})
 }
 
 // lock locks volumes, whether they exist or not, for an operation that doesn't take long.
@@ -214,7 +235,7 @@ func (v *Volumes) update(change func()) {
 
 // save replaces the record of a locked image. After an error, either record may be on the disk.
 func (v *Volumes) save(im *image, rec record) error {
-	err := atomicfile.WriteJSON(im.dir.record(), rec)
+	err := im.dir.writeRecord(rec)
 	im.synced = err == nil
 	if err != nil {
 		return fmt.Errorf("save the record of volume %s: %w", rec.Key, err)
@@ -338,7 +359,7 @@ func (v *Volumes) publish(id string, temp imageDir, rec record) error {
 	im := &image{id: id, dir: v.imageDir(id), rec: rec, synced: true, swept: true}
 	return v.inOrder(
 		func() error { return safefs.SyncFS(temp.mount()) },
-		func() error { return atomicfile.WriteJSON(temp.record(), rec) },
+		func() error { return temp.writeRecord(rec) },
 		func() error {
 			if err := os.Rename(string(temp), string(im.dir)); err != nil { // the mount moves along
 				return err

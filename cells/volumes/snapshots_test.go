@@ -283,6 +283,14 @@ func TestOnlyCompleteStreamsOfTheCurrentPrimaryAreKept(t *testing.T) {
 }
 
 func TestImageWithADamagedRecordIsLeftAlone(t *testing.T) {
+	testImageIsLeftAlone(t, "", "record.json is damaged")
+}
+
+func TestImageWithANewerRecordIsLeftAlone(t *testing.T) {
+	testImageIsLeftAlone(t, `{"format": 2, "key": {"app": "db", "name": "data"}}`, "record.json was written by a newer version")
+}
+
+func testImageIsLeftAlone(t *testing.T, record, problem string) {
 	t.Parallel()
 	c := newCell(t, "a")
 	c.follow(wish(dataID, "a", 0, ""))
@@ -292,7 +300,12 @@ func TestImageWithADamagedRecordIsLeftAlone(t *testing.T) {
 		t.Errorf("an older version could start with an empty volume: %v", err)
 	}
 
-	c.must(os.Truncate(c.glob("*.image/record.json")[0], 0))
+	file := c.glob("*.image/record.json")[0]
+	if written, _ := os.ReadFile(file); !strings.Contains(string(written), `"format":1`) {
+		t.Errorf("the record has no marker: %s", written)
+	}
+
+	c.must(os.WriteFile(file, []byte(record), 0o600))
 	c.restart()
 	d := wish(dataID, "b", 1, "other")
 	d.Discard = true
@@ -300,8 +313,11 @@ func TestImageWithADamagedRecordIsLeftAlone(t *testing.T) {
 	_ = c.Reconcile(t.Context(), nil)
 	_, err := c.Open(dataID, keyOf(dataID), false)
 	all, _ := c.List()
-	if err == nil || len(all) != 1 || !strings.Contains(all[0].Problem, "record.json") {
+	if err == nil || len(all) != 1 || !strings.Contains(all[0].Problem, problem) {
 		t.Errorf("opening it: %v; the list has %+v", err, all)
+	}
+	if now, _ := os.ReadFile(file); string(now) != record {
+		t.Errorf("the record is now %s", now)
 	}
 	if got := append(c.glob("*.image/mnt/live/data/f"), c.glob("*.image/mnt/snapshots/*/*/data/f")...); len(got) != 2 {
 		t.Errorf("only %v are left", got)

@@ -50,8 +50,12 @@ func (t *Target) SetProject(project string) {
 	}
 }
 
+// targetFormat is the format of the target file that this version writes.
+const targetFormat = 1
+
 // targetConfig is the content of the target file.
 type targetConfig struct {
+	app.FormatMarker
 	Current string            `json:"current"`
 	Targets map[string]Target `json:"targets"`
 }
@@ -82,6 +86,10 @@ func LoadTargets() (targetConfig, error) {
 	}
 	if err != nil {
 		return ts, Fail(ExitFile, fmt.Errorf("read the target file: %w", err))
+	}
+
+	if err := app.CheckFormat(path, app.FormatOf(data), targetFormat); err != nil {
+		return ts, &Failure{Code: ExitFile, Err: err, Hint: "to use this version beside that one, set LATTICE_CLI_HOME to another directory"}
 	}
 
 	var file struct {
@@ -172,6 +180,7 @@ func SaveTargets(ts targetConfig) error {
 		return err
 	}
 
+	ts.Format = targetFormat
 	data, err := json.MarshalIndent(ts, "", "  ")
 	if err != nil {
 		return err

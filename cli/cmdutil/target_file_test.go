@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"lattice/app"
 )
 
 // The server half keeps the client's other targets when it sets its own.
@@ -96,5 +98,32 @@ func TestDamagedTarget(t *testing.T) {
 	}
 	if _, err := LoadTargets(); err == nil {
 		t.Error("the current target is damaged, and there is no error")
+	}
+}
+
+func TestANewerTargetFileIsNeverChanged(t *testing.T) {
+	home := t.TempDir()
+	t.Setenv("LATTICE_CLI_HOME", home)
+	path := filepath.Join(home, ".lattice", "config.json")
+	if err := SaveTarget("lab", Target{URL: "https://lab"}); err != nil {
+		t.Fatal(err)
+	}
+	if saved, _ := os.ReadFile(path); !strings.Contains(string(saved), `"format": 1`) {
+		t.Errorf("the file has no marker: %s", saved)
+	}
+
+	const newer = `{"format": 2, "targets": {"lab": ["another shape"]}}`
+	if err := os.WriteFile(path, []byte(newer), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, err := range []error{SaveTarget("other", Target{}), ForgetTargets(func(Target) bool { return true })} {
+		if !errors.Is(err, app.ErrNewerFormat) {
+			t.Errorf("got %v", err)
+		}
+	}
+
+	files, _ := os.ReadDir(filepath.Dir(path))
+	if now, _ := os.ReadFile(path); string(now) != newer || len(files) != 1 {
+		t.Errorf("the file has %s, among %v", now, files)
 	}
 }

@@ -72,7 +72,7 @@ func (s *Store) newAccess(ctx context.Context, r *repository, may rights) *Acces
 func (s *Store) Append(ctx context.Context, project string, n int, userWaits bool) (*Access, error) {
 	r := s.repository(project)
 	var held int64
-	if dir, ok := s.files().(directory); ok {
+	if dir, ok := s.directory(); ok {
 		held = s.sizeOf(ctx, r)
 		if _, err := io.ReadAll(s.cfg.Disk.FairReader(ctx, bytes.NewReader(nil), string(dir), held)); err != nil {
 			return nil, noRoom(err)

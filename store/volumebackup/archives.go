@@ -21,7 +21,6 @@ import (
 const (
 	archiveSuffix  = ".tar.zst"
 	manifestSuffix = ".json"
-	maxManifest    = 64 << 10 // bytes
 )
 
 // SaveArchive writes an archive, and returns b with the size and checksum set. The error is app.ErrDiskFull as for
@@ -32,7 +31,7 @@ func (s *Store) SaveArchive(ctx context.Context, b app.VolumeBackup, archive io.
 	}
 	defer s.inUse.Release(1)
 
-	if dir, ok := s.files().(directory); ok {
+	if dir, ok := s.directory(); ok {
 		var held int64
 		all, _ := s.archives(ctx) // if it fails, that is no reason to go without a backup
 		for _, other := range all {
@@ -63,7 +62,10 @@ func (s *Store) SaveArchive(ctx context.Context, b app.VolumeBackup, archive io.
 }
 
 func (s *Store) putManifest(ctx context.Context, b app.VolumeBackup) error {
-	data, err := json.MarshalIndent(b, "", "  ")
+	data, err := json.MarshalIndent(struct {
+		app.FormatMarker
+		app.VolumeBackup
+	}{app.FormatMarker{Format: backupFormat}, b}, "", "  ")
 	if err != nil {
 		return err
 	}
@@ -94,15 +96,18 @@ func (s *Store) manifest(ctx context.Context, name string) (b app.VolumeBackup, 
 		return b, fmt.Errorf("backup %.200q %w", name, app.ErrNotFound)
 	}
 
-	f, _, err := s.files().open(ctx, name+manifestSuffix, 0, 0)
+	data, err := s.readSmall(ctx, name+manifestSuffix)
 	if errors.Is(err, fs.ErrNotExist) {
 		return b, fmt.Errorf("backup %s %w in %s", name, app.ErrNotFound, s.where())
 	}
 	if err != nil {
 		return b, fmt.Errorf("read the description of backup %s from %s: %w", name, s.where(), err)
 	}
-	defer f.Close()
-	if err := json.NewDecoder(io.LimitReader(f, maxManifest)).Decode(&b); err != nil {
+
+	if err := app.CheckFormat("the backup "+name, app.FormatOf(data), backupFormat); err != nil {
+		return b, err
+	}
+	if err := json.Unmarshal(data, &b); err != nil {
 		return b, fmt.Errorf("read the description of backup %s from %s: %w", name, s.where(), err)
 	}
 
@@ -150,7 +155,7 @@ func (s *Store) archives(ctx context.Context) ([]app.VolumeBackup, error) {
 
 // removeArchive deletes an archive. The error is app.ErrNotFound if there is none with that name.
 func (s *Store) removeArchive(ctx context.Context, name string) error {
-	if _, err := s.manifest(ctx, name); errors.Is(err, app.ErrNotFound) {
+	if _, err := s.manifest(ctx, name); errors.Is(err, app.ErrNotFound) || errors.Is(err, app.ErrNewerFormat) {
 		return err
 	}
 

@@ -33,6 +33,7 @@ func Tags(b app.VolumeBackup) []string {
 	}
 
 	tags := []string{strings.ReplaceAll(what, ",", "%2C"), "at=" + b.At.UTC().Format(time.RFC3339Nano)} // restic splits at commas
+	tags = append(tags, fmt.Sprint("format=", backupFormat))
 	if b.Cell != "" {
 		tags = append(tags, "cell="+url.QueryEscape(b.Cell))
 	}
@@ -52,6 +53,9 @@ func Tags(b app.VolumeBackup) []string {
 	return tags
 }
 
+// newerPrefix begins the name of a snapshot that has a newer format, and so a Problem.
+const newerPrefix = "newer."
+
 // fromTags is the inverse of Tags. It returns the zero value for a snapshot that Lattice hasn't made in that project's repository.
 func fromTags(project, snapshot string, tags []string) app.VolumeBackup {
 	values := map[string]string{}
@@ -60,7 +64,16 @@ func fromTags(project, snapshot string, tags []string) app.VolumeBackup {
 		values[name] = value
 	}
 
-	b := app.VolumeBackup{Snapshot: snapshot, Project: project, Plan: values["plan"], State: project == ""}
+	b := app.VolumeBackup{Snapshot: snapshot, Project: project, State: project == ""}
+	format, _ := strconv.Atoi(values["format"]) // without the tag, it's the first
+	if err := app.CheckFormat("the backup", format, backupFormat); err != nil {
+		b.Name = fmt.Sprintf("%s%.8s", newerPrefix, snapshot)
+		b.At, _ = time.Parse(time.RFC3339Nano, values["at"]) // so that a restore doesn't take an older one for the newest
+		b.Problem = err.Error()
+		return b
+	}
+
+	b.Plan = values["plan"]
 	b.ProjectOwned = values["owner"] == "project"
 	b.Rights = values["rights"]
 	b.Cell, _ = url.QueryUnescape(values["cell"])
@@ -203,7 +216,11 @@ func (s *Store) ListProject(ctx context.Context, project string) ([]app.VolumeBa
 }
 
 func (s *Store) readSmall(ctx context.Context, name string) ([]byte, error) {
-	f, _, err := s.files().open(ctx, name, 0, 0)
+	return readSmall(ctx, s.files(), name)
+}
+
+func readSmall(ctx context.Context, from files, name string) ([]byte, error) {
+	f, _, err := from.open(ctx, name, 0, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -279,6 +296,9 @@ func (s *Store) Remove(ctx context.Context, b app.VolumeBackup, userWaits bool) 
 
 	if b.Snapshot == "" {
 		return s.removeArchive(ctx, b.Name)
+	}
+	if b.Problem != "" && strings.HasPrefix(b.Name, newerPrefix) {
+		return app.Conflict("%s", b.Problem)
 	}
 
 	r := s.repository(b.Project)

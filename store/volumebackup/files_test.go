@@ -202,7 +202,7 @@ func TestSlowServersWorkAndStalledOnesFail(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var l line
-			f := open(t, places[name](t, &l)).files().(watched)
+			f := open(t, places[name](t, &l)).at.Load().files.(watched)
 			ctx := t.Context()
 			data := random(4 << 20)
 			put := func() error { return f.put(ctx, "file", bytes.NewReader(data), int64(len(data))) }

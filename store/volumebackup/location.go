@@ -14,6 +14,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -28,6 +29,8 @@ type location struct {
 	name       string // Config.Location
 	s3Endpoint string // empty unless it's in S3
 	shared     bool   // IsShared, when it was opened
+
+	checked atomic.Pointer[formatCheck] // the last one; see guarded
 }
 
 func openLocation(cfg Config) (at *location, err error) {
@@ -47,8 +50,14 @@ func openLocation(cfg Config) (at *location, err error) {
 	return at, err
 }
 
-func (s *Store) files() files  { return s.at.Load().files }
+func (s *Store) files() files  { return guarded{s.at.Load()} }
 func (s *Store) where() string { return s.at.Load().name }
+
+// directory returns the location, unless it's on a server.
+func (s *Store) directory() (directory, bool) {
+	dir, ok := s.at.Load().files.(directory)
+	return dir, ok
+}
 
 // Location returns where the backups are now, in the form of Config.Location.
 func (s *Store) Location() string { return s.where() }
@@ -230,7 +239,7 @@ func (c *copier) copy(ctx context.Context, final bool) error {
 	for _, e := range p.files {
 		total += e.size
 	}
-	if dir, ok := c.to.files().(directory); ok {
+	if dir, ok := c.to.directory(); ok {
 		if err := c.from.cfg.Disk.Need(ctx, string(dir), total-c.done); err != nil {
 			return app.DiskFull("the backups don't fit in %s: %v; free up space there, or leave them behind with --no-copy", dir, err)
 		}
@@ -417,7 +426,7 @@ func (c *copier) copyFile(ctx context.Context, name string) error {
 
 	source := &strictReader{r: summed}
 	var content io.Reader = source
-	if dir, ok := c.to.files().(directory); ok {
+	if dir, ok := c.to.directory(); ok {
 		content = c.from.cfg.Disk.Reader(ctx, content, string(dir))
 	}
 	err = c.to.files().put(ctx, name, content, size)

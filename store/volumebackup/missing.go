@@ -98,7 +98,7 @@ func (s *Store) locateAll(ctx context.Context) (found int, missing error) {
 // of passphrase that was interrupted. Call it regularly. A server is only asked for repositories that are missing, because requests
 // can cost money; backups and the daily check notice a loss there.
 func (s *Store) Watch(ctx context.Context) error {
-	_, isDirectory := s.files().(directory)
+	_, isDirectory := s.directory()
 	for _, r := range s.Repositories() {
 		if isDirectory || !r.MissingSince.IsZero() {
 			if _, err := s.locate(ctx, s.repository(r.Project)); err != nil && !errors.Is(err, errMissing) {

@@ -206,7 +206,7 @@ func (a *Access) put(ctx context.Context, r *http.Request, kind, id string) erro
 	})
 
 	var err error
-	if dir, ok := a.s.files().(directory); ok && large && a.rights == appending {
+	if dir, ok := a.s.directory(); ok && large && a.rights == appending {
 		body = a.s.cfg.Disk.FairReader(ctx, body, string(dir), a.held.Add(size)-size)
 	}
 	if large {

@@ -90,7 +90,7 @@ func TestBackupsInARealS3Server(t *testing.T) {
 	impatient := open(t, cfg)
 	impatient.records = s.records
 	a := must(impatient.Append(ctx, "shop", 1, true))(t)
-	impatient.at.Load().files = watched{impatient.files().(watched).files, time.Second}
+	impatient.at.Load().files = watched{impatient.at.Load().files.(watched).files, time.Second}
 	l.left.Store(1 << 20)
 	if err := upload(a, newBackup(2), random(4<<20)); !errors.Is(err, errStalled) {
 		t.Errorf("when the server stalls: got %v", err)

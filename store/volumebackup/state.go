@@ -86,6 +86,10 @@ func (s *Store) ReadState(ctx context.Context, name string, until time.Time, use
 		return fmt.Errorf("a backup of the cluster's state was %w in %s: 'ltc volume backup --cluster' makes one", app.ErrNotFound, s.where())
 	}
 
+	if all[i].Problem != "" {
+		return app.Conflict("%s can't be restored: %s", all[i].Name, all[i].Problem)
+	}
+
 	a := s.newAccess(ctx, s.repository(""), reading)
 	r, w := io.Pipe()
 	ended := make(chan struct{})

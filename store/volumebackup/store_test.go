@@ -166,7 +166,7 @@ func TestTheStateIsOnlySavedWhole(t *testing.T) {
 		t.Errorf("when writing it fails: %v", err)
 	}
 
-	s.at.Load().files = watched{s.files().(watched).files, time.Second}
+	s.at.Load().files = watched{s.at.Load().files.(watched).files, time.Second}
 	l.left.Store(1 << 20)
 	if err := save(3, random(4<<20), nil); err == nil || !strings.Contains(err.Error(), "stalled") {
 		t.Errorf("when the server stalls: %v", err)

@@ -211,7 +211,7 @@ func (s *Store) alone(ctx context.Context, r *repository, use func(*Access) erro
 	a := s.newAccess(ctx, r, owning)
 	defer a.Close()
 
-	if _, local := s.files().(directory); !local && s.cfg.CacheDir != "" {
+	if _, local := s.directory(); !local && s.cfg.CacheDir != "" {
 		a.cache = filepath.Join(s.cfg.CacheDir, r.dir)
 		if err := errors.Join(os.RemoveAll(a.cache), os.MkdirAll(a.cache, 0o700)); err != nil {
 			return err
@@ -228,7 +228,7 @@ func (a *Access) check(read string) error {
 
 func (a *Access) prune() error {
 	args := []string{"prune"}
-	if dir, ok := a.s.files().(directory); ok { // restic copies the used parts of a file before deleting the file
+	if dir, ok := a.s.directory(); ok { // restic copies the used parts of a file before deleting the file
 		args = append(args, fmt.Sprintf("--max-repack-size=%dk", max(0, diskspace.Measure(string(dir)).Room())>>11))
 	}
 	if _, err := a.output(args...); err != nil {

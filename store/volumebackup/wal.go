@@ -146,7 +146,7 @@ func (s *Store) writeWAL(ctx context.Context, dir string, key boundKey, content 
 	if err != nil {
 		return err
 	}
-	if location, ok := s.files().(directory); ok {
+	if location, ok := s.directory(); ok {
 		encrypted = s.cfg.Disk.FairReader(ctx, encrypted, string(location), s.heldByWAL(ctx, location, path.Dir(dir)))
 	}
 

@@ -219,7 +219,7 @@ func TestWALOutlastsAChangeOfPassphrase(t *testing.T) {
 		putWAL(t, s, "before", []byte("1"))
 
 		left := writes
-		s.at.Load().files = interrupted{s.files(), &left}
+		s.at.Load().files = interrupted{s.at.Load().files, &left}
 		err := s.ChangePassphrase(t.Context(), newPassphrase, noProgress)
 		if (err == nil) != (writes == 2) || s.passphrase() != want {
 			t.Fatalf("after %d writes: %v", writes, err)

@@ -39,6 +39,14 @@ free_kib() {
 
 list_archive() { [ ! -d "$1" ] || ls -ln "$1" | awk '/^-/ { print "file", $5, $9 }'; }
 
+# has_newer_format succeeds if a newer version has marked the archive. The caller of the script finds the marker in the listing.
+has_newer_format() {
+	for marker in "$LATTICE_ARCHIVE"/format-*; do
+		! [ "${marker##*/format-}" -gt "$LATTICE_ARCHIVE_FORMAT" ] 2>/dev/null || return 0
+	done
+	return 1
+}
+
 # read_state sets variables. All that was committed by $until ends before $flushed: without synchronous_commit, that takes a commit of our own.
 read_state() {
 	state=$(sql -F ' ' <<-EOF
@@ -65,6 +73,11 @@ read_state() {
 # It lists the archive even if that has failed.
 archive_wal() {
 	tenure=$1 reserve=$2 is_paused=$3
+	if has_newer_format; then
+		list_archive "$LATTICE_ARCHIVE"
+		return
+	fi
+
 	read_state
 	free=$(free_kib)
 	{ copy_wal 2>&1 >/dev/null | sed 's/^/problem /'; } 3>&1
@@ -151,6 +164,7 @@ open_archive() {
 	[ -d "$LATTICE_ARCHIVE" ] || mkdir -m 700 "$LATTICE_ARCHIVE"
 	cd "$LATTICE_ARCHIVE" || exit
 	[ "$(stat -c %u .)" = "$(stat -c %u "$data")" ] || chown "$(stat -c %u "$data")" .
+	[ -e "format-$LATTICE_ARCHIVE_FORMAT" ] || touch "format-$LATTICE_ARCHIVE_FORMAT" 2>/dev/null || true # the volume may be full
 	for file in .*.part; do
 		[ -e "/proc/$(echo "$file" | cut -d . -f 2)" ] || rm -f "$file"
 	done
