@@ -15,9 +15,6 @@ const (
 // OldestVersion is the oldest release that works together with this one.
 const OldestVersion = "0.4.0"
 
-// DataUpgradePath tells the user how to convert data that even version 0.3.0 can't read.
-const DataUpgradePath = "run version 0.2.0 (commit 8863a4f7) once, then 0.3.0 (commit c70caecc), and then upgrade to this version"
-
 // Lacks reports whether p is known to be older than need.
 func (p PeerProtocol) Lacks(need PeerProtocol) bool { return p != 0 && p < need }
 
@@ -27,11 +24,6 @@ func (p PeerProtocol) IsSupported() bool { return !p.Lacks(OldestProtocol) }
 // TooOld returns the ErrConflict for a peer from before OldestProtocol. subject is a phrase such as "cell a".
 func TooOld(subject string) error {
 	return Conflict("%s runs a version of Lattice before %s: upgrade it directly to this version", subject, OldestVersion)
-}
-
-// DataTooOld returns the ErrConflict for data in a layout that this version can't read. subject is a phrase such as "the store".
-func DataTooOld(subject string) error {
-	return Conflict("%s is from a version of Lattice before 0.2.0: %s", subject, DataUpgradePath)
 }
 
 // Lagging returns the machines that lack a protocol, such as "brain a" and "cell b". A brain that is down may lead

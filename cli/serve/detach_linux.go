@@ -17,7 +17,6 @@ import (
 	"lattice/node/config"
 	"lattice/node/host/systemd"
 	"lattice/node/run"
-	"lattice/store/migrations"
 )
 
 // A detached child reports over this file descriptor that it is ready.
@@ -46,7 +45,7 @@ type detachment struct {
 // run starts the command without --detach, and returns once it's ready or has failed. Its output goes to a log file. With systemd it
 // becomes a transient service, and otherwise a child process.
 func (d detachment) run(ctx context.Context) error {
-	if err := migrations.CheckDataDir(d.dataDir); err != nil {
+	if err := run.CheckDataDir(d.dataDir); err != nil {
 		return err
 	}
 

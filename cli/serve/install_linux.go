@@ -26,7 +26,6 @@ import (
 	"lattice/node/host/firewall"
 	"lattice/node/host/install"
 	"lattice/node/run"
-	"lattice/store/migrations"
 )
 
 func newInstall(st *cmdutil.Streams) *cobra.Command {
@@ -288,7 +287,7 @@ func portOf(addr string) int {
 
 // run installs Lattice and prints a summary.
 func (i *installCmd) run(ctx context.Context) error {
-	if err := migrations.CheckDataDir(i.common.DataDir); err != nil {
+	if err := run.CheckDataDir(i.common.DataDir); err != nil {
 		return err
 	}
 

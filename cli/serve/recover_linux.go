@@ -16,7 +16,6 @@ import (
 	"lattice/node/config"
 	"lattice/node/host/install"
 	"lattice/node/run"
-	"lattice/store/migrations"
 )
 
 func newRecover(st *cmdutil.Streams) *cobra.Command {
@@ -69,7 +68,7 @@ join again. It can't replace your apps' secrets, and lists what else to change.`
 }
 
 func recoverBrain(ctx context.Context, st *cmdutil.Streams, cfg config.BrainConfig, rotateKeys bool) error {
-	if err := migrations.CheckDataDir(cfg.DataDir); err != nil {
+	if err := run.CheckDataDir(cfg.DataDir); err != nil {
 		return err
 	}
 

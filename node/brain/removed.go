@@ -26,7 +26,7 @@ import (
 func prepare(
 	ctx context.Context, cfg config.BrainConfig, localCell, version string, log *slog.Logger,
 ) (release func(), joined bool, err error) {
-	if err := migrations.CheckDataDir(cfg.DataDir); err != nil {
+	if err := run.CheckDataDir(cfg.DataDir); err != nil {
 		return nil, false, err
 	}
 

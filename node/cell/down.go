@@ -20,14 +20,13 @@ import (
 	"lattice/internal/backoff"
 	"lattice/node/config"
 	"lattice/node/run"
-	"lattice/store/migrations"
 )
 
 // Down stops lattice on this host and removes its containers, mounts, network
 // and sockets. Desired state, images and logs stay, unless deleteData is set.
 // say reports progress.
 func Down(ctx context.Context, cfg config.Common, deleteData bool, log *slog.Logger, say func(format string, args ...any)) error {
-	if err := migrations.CheckDataDir(cfg.DataDir); err != nil && !deleteData {
+	if err := run.CheckDataDir(cfg.DataDir); err != nil && !deleteData {
 		return err
 	}
 

@@ -40,7 +40,7 @@ func MigrateDirectory(c config.Common) error { return migrations.CellDirectory.M
 func Run(
 	ctx context.Context, cfg config.CellConfig, host OpenHost, fw OpenFirewall, version string, log *slog.Logger, ready func(Ready),
 ) (err error) {
-	if err := migrations.CheckDataDir(cfg.DataDir); err != nil {
+	if err := run.CheckDataDir(cfg.DataDir); err != nil {
 		return err
 	}
 

@@ -12,13 +12,13 @@ import (
 	"lattice/node/config"
 	"lattice/node/host/address"
 	"lattice/node/routing/routesync"
-	"lattice/store/migrations"
+	"lattice/node/run"
 )
 
 // OpenNetd returns the tunnel for a machine without containers. If this process may not configure the network, a
 // separate service must run the tunnel.
 func OpenNetd(c config.Common, log *slog.Logger) (routesync.Netd, error) {
-	if err := migrations.CheckDataDir(c.DataDir); err != nil {
+	if err := run.CheckDataDir(c.DataDir); err != nil {
 		return nil, err
 	}
 

@@ -17,8 +17,6 @@ const FormatFile = "format.json"
 
 // A Directory is a part of the data directory that has a format of its own, because a restore replaces one part and leaves the other.
 type Directory struct {
-	name string
-
 	// steps[i] converts format i+1 to i+2. A step runs again if the process is killed before the marker is written, so it must leave
 	// alone what is already converted.
 	steps []func(dir string) error
@@ -26,25 +24,18 @@ type Directory struct {
 
 // The parts of the data directory. Every node has a cell's directory, whose format also covers the files beside the two.
 var (
-	BrainDirectory = Directory{name: "brain"}
-	CellDirectory  = Directory{name: "cell", steps: []func(string) error{cellToFormat2}}
+	BrainDirectory = Directory{}
+	CellDirectory  = Directory{steps: []func(string) error{cellToFormat2}}
 )
 
 // format returns the format that this version writes.
 func (d Directory) format() int { return len(d.steps) + 1 }
 
-// CheckDataDir returns an app.ErrNewerFormat if a newer version has used the data directory. It writes nothing, and needs no lock.
-func CheckDataDir(dataDir string) error {
-	for _, d := range []Directory{BrainDirectory, CellDirectory} {
-		dir := filepath.Join(dataDir, d.name)
-
-		// Whoever can't read the marker can't read the data either, and gets a better error there.
-		marker, _ := os.ReadFile(filepath.Join(dir, FormatFile))
-		if err := app.CheckFormat(dir, app.FormatOf(marker), d.format()); err != nil {
-			return err
-		}
-	}
-	return nil
+// Check returns an app.ErrNewerFormat if a newer version has used dir. It writes nothing, and needs no lock.
+func (d Directory) Check(dir string) error {
+	// Whoever can't read the marker can't read the data either, and gets a better error there.
+	marker, _ := os.ReadFile(filepath.Join(dir, FormatFile))
+	return app.CheckFormat(dir, app.FormatOf(marker), d.format())
 }
 
 // Migrate converts the files in dir to today's format, and creates dir if it's missing. The caller has locked the data directory.

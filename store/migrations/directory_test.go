@@ -48,9 +48,8 @@ func TestStepsOfADirectoryRunOnceAndResume(t *testing.T) {
 
 func TestNewerDirectoriesAreRefusedUntouched(t *testing.T) {
 	for _, d := range []Directory{BrainDirectory, CellDirectory} {
-		dataDir := t.TempDir()
-		dir := filepath.Join(dataDir, d.name)
-		if err := errors.Join(CheckDataDir(dataDir), d.Migrate(dir), CheckDataDir(dataDir)); err != nil {
+		dir := filepath.Join(t.TempDir(), "part")
+		if err := errors.Join(d.Check(dir), d.Migrate(dir), d.Check(dir)); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := os.Stat(filepath.Join(dir, FormatFile)); err != nil {
@@ -58,13 +57,13 @@ func TestNewerDirectoriesAreRefusedUntouched(t *testing.T) {
 		}
 
 		writeDataFile(t, filepath.Join(dir, FormatFile), `{"format":99}`)
-		for _, err := range []error{CheckDataDir(dataDir), d.Migrate(dir)} {
+		for _, err := range []error{d.Check(dir), d.Migrate(dir)} {
 			if !errors.Is(err, app.ErrNewerFormat) {
-				t.Errorf("%s: got %v", d.name, err)
+				t.Errorf("got %v", err)
 			}
 		}
 		if entries, _ := os.ReadDir(dir); len(entries) != 1 || formatIn(dir) != 99 {
-			t.Errorf("%s has %v, and format %d", d.name, entries, formatIn(dir))
+			t.Errorf("the directory has %v, and format %d", entries, formatIn(dir))
 		}
 	}
 }

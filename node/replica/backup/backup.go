@@ -25,7 +25,6 @@ import (
 	"lattice/node/replica/state"
 	"lattice/node/run"
 	"lattice/store"
-	"lattice/store/migrations"
 	"lattice/store/volumebackup"
 )
 
@@ -103,7 +102,7 @@ func LocationOptions(c volumebackup.Config) map[string]string {
 func writeTar(
 	ctx context.Context, cfg config.BrainConfig, version string, pushed bool, snapshot func() ([]byte, error), w io.Writer,
 ) (Info, error) {
-	if err := migrations.CheckDataDir(cfg.DataDir); err != nil {
+	if err := run.CheckDataDir(cfg.DataDir); err != nil {
 		return Info{}, err
 	}
 

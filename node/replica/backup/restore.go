@@ -52,7 +52,8 @@ func Restore(cfg config.Common, r io.Reader, replace bool) (RestoreResult, error
 
 // RestoreWith is Restore, but lets prepare change the store of a valid backup before it becomes the brain's.
 func RestoreWith(cfg config.Common, r io.Reader, replace bool, prepare func(*store.Store) error) (RestoreResult, error) {
-	if err := migrations.CheckDataDir(cfg.DataDir); err != nil {
+	// The brain's directory may be newer, because a restore is the way back from an upgrade. It's moved aside whole.
+	if err := migrations.CellDirectory.Check(filepath.Join(cfg.DataDir, "cell")); err != nil {
 		return RestoreResult{}, err
 	}
 

@@ -8,7 +8,7 @@ import (
 
 	"lattice/auth"
 	"lattice/node/config"
-	"lattice/store/migrations"
+	"lattice/node/run"
 )
 
 // Directories in a brain's directory.
@@ -29,7 +29,7 @@ type Access struct {
 func ReadAccess(c config.BrainConfig) (Access, error) {
 	saved, err := ReadCopy(filepath.Join(c.DataDir, "brain"))
 	if errors.Is(err, fs.ErrNotExist) {
-		return Access{}, migrations.CheckDataDir(c.DataDir)
+		return Access{}, run.CheckDataDir(c.DataDir)
 	}
 	if err != nil {
 		return Access{}, err
