@@ -13294,11 +13294,11 @@ components:
       type: string
       enum: [ends, pauses, stays, changes]
     Owner:
-      description: An Owner identifies the Principal of a stored record. The owner's rights are looked up whenever the record acts. The zero value means that an earlier version stored the record without an owner.
+      description: An Owner identifies the Principal of a stored record. The owner's rights are looked up whenever the record acts. The zero value means that the owner is unknown.
       type: object
       properties:
         id:
-          description: of the user; empty if only the name was stored, or if there is no user.
+          description: of the user; empty if there is no user.
           type: string
         name:
           description: 'of the user; empty: the record has passed to `project`.'
@@ -14244,10 +14244,10 @@ components:
           description: the user whose rights the deploy has.
           type: string
         number:
-          description: counts the releases of the project from 1; 0 for a deploy that isn't a release.
+          description: counts the releases of the project from 1; 0 for a deploy that is only history.
           type: integer
         user_id:
-          description: empty before users had IDs.
+          description: of `user`.
           type: string
         by_hand:
           description: '`by_hand` is true for an edit, and for a rollback to one. Such a release has no source, and only the app that `name` names.'
@@ -16011,7 +16011,7 @@ components:
           description: for `accept`.
           type: string
         background:
-          description: '`background` is for a `exec` that doesn''t count as a use of the instance. It fails if the instance is asleep, and doesn''t restart the idle time, but an instance that is due to sleep waits for its end. Only the brain itself may set it, and only for cells that have 7.'
+          description: '`background` is for a `exec` that doesn''t count as a use of the instance. It fails if the instance is asleep, and doesn''t restart the idle time, but an instance that is due to sleep waits for its end. Only the brain itself may set it.'
           type: boolean
         sync:
           description: for `sync-volumes`.
@@ -17357,7 +17357,7 @@ components:
           type: string
     VolumePart:
       description: |-
-        A VolumePart selects files of a volume. Cells that lack 7 always take the whole volume.
+        A VolumePart selects files of a volume.
 
         - `""`
         - `without-archive`

@@ -20,8 +20,8 @@ type Release struct {
 
 	User string `json:"user"` // the user whose rights the deploy has
 
-	Number int    `json:"number,omitempty"`  // counts the releases of the project from 1; 0 for a deploy that isn't a release
-	UserID string `json:"user_id,omitempty"` // empty before users had IDs
+	Number int    `json:"number,omitempty"`  // counts the releases of the project from 1; 0 for a deploy that is only history
+	UserID string `json:"user_id,omitempty"` // of User
 
 	// ByHand is true for an edit, and for a rollback to one. Such a release has no source, and only the app that Name names.
 	ByHand bool `json:"by_hand,omitempty"`

@@ -113,9 +113,6 @@ func (f Follow) OwnedLike(other Follow) Follow {
 	return f
 }
 
-// SetUpBy returns the owner of f, even if only their name was stored.
-func (f Follow) SetUpBy() Owner { return cmp.Or(f.Owner, Owner{Name: f.By}) }
-
 // FollowTags converts user input, which may also be true or false, to a value of Follow.Tags.
 func FollowTags(text string) string {
 	return cmp.Or(map[string]string{"true": FollowTag, "false": FollowOff}[text], text)

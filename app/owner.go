@@ -6,9 +6,9 @@ import (
 )
 
 // An Owner identifies the Principal of a stored record. The owner's rights are looked up whenever the record acts. The
-// zero value means that an earlier version stored the record without an owner.
+// zero value means that the owner is unknown.
 type Owner struct {
-	ID   string `json:"id,omitempty"`   // of the user; empty if only the name was stored, or if there is no user
+	ID   string `json:"id,omitempty"`   // of the user; empty if there is no user
 	Name string `json:"name,omitempty"` // of the user; empty: the record has passed to Project
 
 	// Project, if set, limits the record to the rights of an editor of that project, because a deploy created the
@@ -21,17 +21,17 @@ func (who Principal) Owner() Owner {
 	return Owner{ID: who.ID, Name: who.Name, Project: who.DeployRights().Project}
 }
 
-// Principal returns the rights that o has now, or the zero value if o's user has left. user is the account that now has
-// o's name, or the zero value. since is when the record was stored, or zero if unknown.
-func (o Owner) Principal(user Account, since time.Time) Principal {
+// Principal returns the rights that o has now, or the zero value if o's user has left. user is whoever now has o's name,
+// or the zero value.
+func (o Owner) Principal(user Principal) Principal {
 	if o.Name == "" && o.Project != "" {
 		return ProjectPrincipal(o.Project)
 	}
-	if !user.owns(o, since) {
+	if o.ID == "" || o.ID != user.ID {
 		return Principal{}
 	}
 	if o.Project == "" {
-		return user.Principal
+		return user
 	}
 
 	// The record doesn't store the deploy's trigger, so assume the trigger with the fewest rights.
@@ -40,22 +40,6 @@ func (o Owner) Principal(user Account, since time.Time) Principal {
 		return Principal{}
 	}
 	return who
-}
-
-// An Account is a user, with the details needed to distinguish an earlier user of the same name.
-type Account struct {
-	Principal
-	CreatedAt time.Time // zero for the admin token
-	BeforeIDs bool      // the user is older than user IDs, so records without an ID may be theirs
-}
-
-func (a Account) owns(o Owner, since time.Time) bool {
-	if o.ID != "" {
-		return o.ID == a.ID
-	}
-
-	existedThen := since.IsZero() || !since.Before(a.CreatedAt.Truncate(time.Second)) // SSH keys only have seconds
-	return o.Name == a.Name && a.BeforeIDs && existedThen
 }
 
 // A WorkKind is a kind of stored record that acts later with a user's rights.
@@ -147,18 +131,18 @@ func (w Work) Advice() string {
 
 // MayBeLeftBy reports whether w has no owner, but would end if owned by a user whose account changes from before to
 // after.
-func (w Work) MayBeLeftBy(before, after Account) bool {
+func (w Work) MayBeLeftBy(before, after Principal) bool {
 	if w.Owner != (Owner{}) || WorkRules[w.Kind].Outcome != OutcomeEnds {
 		return false
 	}
 
-	w.Owner.Name = before.Name
+	w.Owner = before.Owner()
 	return w.IsCoveredBy(before) && !w.IsCoveredBy(after)
 }
 
-// IsCoveredBy reports whether w may continue, given the account that has the name of w's owner.
-func (w Work) IsCoveredBy(user Account) bool {
-	who := w.Owner.Principal(user, w.Since)
+// IsCoveredBy reports whether w may continue, given the user who has the name of w's owner.
+func (w Work) IsCoveredBy(user Principal) bool {
+	who := w.Owner.Principal(user)
 	switch {
 	case w.NeedsAdmin:
 		return who.IsAdmin()

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"lattice/app"
 )
@@ -73,35 +72,28 @@ func TestGrantFindings(t *testing.T) {
 }
 
 func TestWorkNeedsItsOwnersRights(t *testing.T) {
-	added := time.Date(2026, 1, 1, 0, 0, 0, 5e8, time.UTC)
-	ann := func(role app.Role, projects ...string) app.Account {
-		return app.Account{Principal: app.Principal{ID: "1", Name: "ann", Role: role, Projects: projects}, CreatedAt: added}
+	ann := func(role app.Role, projects ...string) app.Principal {
+		return app.Principal{ID: "1", Name: "ann", Role: role, Projects: projects}
 	}
-	oldAnn := ann(app.RoleEditor)
-	oldAnn.BeforeIDs = true
 	own := app.Owner{ID: "1", Name: "ann"}
-	byName := app.Owner{Name: "ann"}
 	ofDeploy := app.Owner{ID: "1", Name: "ann", Project: "shop"}
 
 	for name, tt := range map[string]struct {
 		work app.Work
-		user app.Account
+		user app.Principal
 		want bool
 	}{
-		"her own":                    {app.Work{Owner: own, Project: "shop"}, ann(app.RoleEditor, "shop"), true},
-		"she has lost the project":   {app.Work{Owner: own, Project: "shop"}, ann(app.RoleEditor, "bank"), false},
-		"she is a viewer":            {app.Work{Owner: own}, ann(app.RoleViewer), false},
-		"she is no longer an admin":  {app.Work{Owner: own, NeedsAdmin: true}, ann(app.RoleEditor), false},
-		"she has left":               {app.Work{Owner: own}, app.Account{}, false},
-		"a namesake's":               {app.Work{Owner: app.Owner{ID: "0", Name: "ann"}}, ann(app.RoleAdmin), false},
-		"her deploy's":               {app.Work{Owner: ofDeploy, Project: "shop"}, ann(app.RoleAdmin), true},
-		"her deploy is no admin":     {app.Work{Owner: ofDeploy, NeedsAdmin: true}, ann(app.RoleAdmin), false},
-		"the project's":              {app.Work{Owner: app.Owner{Project: "shop"}, Project: "shop"}, app.Account{}, true},
-		"nobody's":                   {app.Work{}, app.Account{}, false},
-		"old, of the same second":    {app.Work{Owner: byName, Since: added.Truncate(time.Second)}, oldAnn, true},
-		"old, without a time":        {app.Work{Owner: byName}, oldAnn, true},
-		"old, and older than she is": {app.Work{Owner: byName, Since: added.Add(-time.Second)}, oldAnn, false},
-		"old, and she is new":        {app.Work{Owner: byName}, ann(app.RoleAdmin), false},
+		"her own":                   {app.Work{Owner: own, Project: "shop"}, ann(app.RoleEditor, "shop"), true},
+		"she has lost the project":  {app.Work{Owner: own, Project: "shop"}, ann(app.RoleEditor, "bank"), false},
+		"she is a viewer":           {app.Work{Owner: own}, ann(app.RoleViewer), false},
+		"she is no longer an admin": {app.Work{Owner: own, NeedsAdmin: true}, ann(app.RoleEditor), false},
+		"she has left":              {app.Work{Owner: own}, app.Principal{}, false},
+		"a namesake's":              {app.Work{Owner: app.Owner{ID: "0", Name: "ann"}}, ann(app.RoleAdmin), false},
+		"her deploy's":              {app.Work{Owner: ofDeploy, Project: "shop"}, ann(app.RoleAdmin), true},
+		"her deploy is no admin":    {app.Work{Owner: ofDeploy, NeedsAdmin: true}, ann(app.RoleAdmin), false},
+		"the project's":             {app.Work{Owner: app.Owner{Project: "shop"}, Project: "shop"}, app.Principal{}, true},
+		"only her name":             {app.Work{Owner: app.Owner{Name: "ann"}}, ann(app.RoleAdmin), false},
+		"nobody's":                  {app.Work{}, app.Principal{}, false},
 	} {
 		if got := tt.work.IsCoveredBy(tt.user); got != tt.want {
 			t.Errorf("%s: got %v", name, got)
@@ -128,8 +120,7 @@ func TestLimitedTo(t *testing.T) {
 }
 
 func TestMayBeLeftBy(t *testing.T) {
-	ann := app.Account{Principal: app.Principal{ID: "1", Name: "ann", Role: app.RoleEditor, Projects: []string{"shop"}}, BeforeIDs: true}
-	newcomer := app.Account{Principal: ann.Principal}
+	ann := app.Principal{ID: "1", Name: "ann", Role: app.RoleEditor, Projects: []string{"shop"}}
 	for w, want := range map[app.Work]bool{
 		{Kind: app.WorkLogDrain, Project: "shop"}:                     true,
 		{Kind: app.WorkLogDrain, Project: "bank"}:                     false,
@@ -137,11 +128,11 @@ func TestMayBeLeftBy(t *testing.T) {
 		{Kind: app.WorkLogDrain, Project: "shop", NeedsAdmin: true}:   false,
 		{Kind: app.WorkLogDrain, Project: "shop", Owner: ann.Owner()}: false,
 	} {
-		if got := w.MayBeLeftBy(ann, app.Account{}); got != want {
+		if got := w.MayBeLeftBy(ann, app.Principal{}); got != want {
 			t.Errorf("%#v: got %v", w, got)
 		}
-		if w.MayBeLeftBy(ann, ann) || w.MayBeLeftBy(newcomer, app.Account{}) {
-			t.Errorf("%#v is listed for a user who stays, or came after it", w)
+		if w.MayBeLeftBy(ann, ann) {
+			t.Errorf("%#v is listed for a user who stays", w)
 		}
 	}
 }

@@ -54,27 +54,10 @@ func (u *Users) EndLogin(name, token string) error {
 	})
 }
 
-// DateLogins gives the logins that were stored without a last use the current time, so that they end even if nobody uses them.
-func (u *Users) DateLogins() error {
-	isUndated := func(a account) bool {
-		return slices.ContainsFunc(a.Logins, func(hash []byte) bool { return a.lastUse(hash).IsZero() })
-	}
-
-	return u.accounts.Change(func(changes map[string]*account) error {
-		for name, a := range u.accounts.Each {
-			if isUndated(a) {
-				a.markUsed(nil, time.Now())
-				changes[name] = &a
-			}
-		}
-		return nil
-	})
-}
-
 // useLogin extends one of a's logins, or returns an app.ErrTokenEnded if it has been idle for too long.
 func (u *Users) useLogin(a account, hash []byte) error {
 	last := a.lastUse(hash)
-	if !last.IsZero() && time.Since(last) > maxLoginIdleDays*24*time.Hour {
+	if time.Since(last) > maxLoginIdleDays*24*time.Hour {
 		return fmt.Errorf("%w: this login wasn't used for %d days, so log in again with your password", app.ErrTokenEnded, maxLoginIdleDays)
 	}
 	if time.Since(last) < loginUseInterval {
@@ -96,15 +79,15 @@ func (a account) hasLogin(hash []byte) bool {
 	return slices.ContainsFunc(a.Logins, func(other []byte) bool { return subtle.ConstantTimeCompare(hash, other) == 1 })
 }
 
-// lastUse returns when a login was last used, or zero if that wasn't stored.
+// lastUse returns when a login was last used.
 func (a account) lastUse(hash []byte) time.Time { return a.LoginsUsed[hex.EncodeToString(hash)] }
 
-// markUsed makes now the last use of one login and of those that have none, and forgets the logins that are gone.
+// markUsed makes now the last use of one login, and forgets the logins that are gone.
 func (a *account) markUsed(used []byte, now time.Time) {
 	times := map[string]time.Time{}
 	for _, hash := range a.Logins {
 		last := a.lastUse(hash)
-		if last.IsZero() || bytes.Equal(hash, used) {
+		if bytes.Equal(hash, used) {
 			last = now.UTC()
 		}
 		times[hex.EncodeToString(hash)] = last

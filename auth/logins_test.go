@@ -1,7 +1,6 @@
 package auth_test
 
 import (
-	"encoding/json"
 	"errors"
 	"testing"
 	"testing/synctest"
@@ -67,29 +66,5 @@ func TestLoginEndsWithoutUse(t *testing.T) {
 		time.Sleep(31 * day)
 		f.expect("a login that is no longer used", f.laptop, app.ErrTokenEnded)
 		f.expect("her own token", f.own, nil)
-	})
-}
-
-func TestLoginsWithoutALastUseCountFromTheNextStart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newLoginFixture(t)
-		rows, err := f.db.Rows("users")
-		f.check(err)
-
-		var row map[string]any
-		f.check(json.Unmarshal(rows["ann"], &row))
-		delete(row, "logins_used")
-		undated := table.Batch{}
-		f.check(undated.Put("users", "ann", row))
-		f.check(f.db.Write(undated))
-
-		time.Sleep(100 * day)
-		f.check(f.open().DateLogins())
-		time.Sleep(29 * day)
-		f.check(f.open().DateLogins())
-		f.expect("within 30 days", f.laptop, nil)
-
-		time.Sleep(2 * day)
-		f.expect("after 30 days", f.stale, app.ErrTokenEnded)
 	})
 }

@@ -4,7 +4,6 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/subtle"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
@@ -33,7 +32,7 @@ const (
 
 // A User is a person with access to the brain.
 type User struct {
-	ID       string    `json:"id,omitempty"` // random and never reused; derived from Name and Created if BeforeIDs
+	ID       string    `json:"id,omitempty"` // random and never reused
 	Name     string    `json:"name"`
 	Role     app.Role  `json:"role"`               // app.RoleAdmin, app.RoleEditor or app.RoleViewer
 	Projects []string  `json:"projects,omitempty"` // the only projects that the user has access to; empty: all
@@ -43,8 +42,6 @@ type User struct {
 	HasToken bool      `json:"-"`          // false until the first invitation is accepted
 
 	InvitedUntil time.Time `json:"invited_until,omitzero"` // when the unused invitation expires; zero: there is none
-
-	BeforeIDs bool `json:"-"` // the user was stored without an ID
 }
 
 // Users stores the user accounts of a brain, which don't include the admin token. Changes are durable by the time a
@@ -115,10 +112,6 @@ func (u *Users) List() []User {
 func (a account) user() User {
 	a.User.Password = len(a.Hash) > 0
 	a.HasToken = len(a.Token) > 0
-	if a.ID == "" && a.Name != "" {
-		a.BeforeIDs = true
-		a.ID = hex.EncodeToString(digest(fmt.Sprint(a.Name, " ", a.Created.UnixNano()))[:16])
-	}
 	return a.User
 }
 

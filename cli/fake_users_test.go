@@ -100,7 +100,9 @@ func (u *fakeUsers) UserByToken(token string) (app.Principal, error) {
 		return app.Principal{}, app.Unauthorized("not known")
 	}
 	newest := u.all[len(u.all)-1]
-	return app.Principal{Name: newest.Name, Role: app.Role(newest.Role), Projects: newest.Projects, CredentialsSince: time.Unix(1, 0)}, nil
+	who := app.Principal{ID: newest.Name, Name: newest.Name, Role: app.Role(newest.Role), Projects: newest.Projects}
+	who.CredentialsSince = time.Unix(1, 0)
+	return who, nil
 }
 
 func (u *fakeUsers) UserByName(name string) (app.Principal, bool) {

@@ -3,7 +3,6 @@ package cloudfoundry
 import (
 	"context"
 	"slices"
-	"time"
 
 	"lattice/api/server"
 	"lattice/app"
@@ -13,7 +12,7 @@ import (
 // Such a choice must not get the second user's rights, and so is either checked at once, or stored with an owner.
 
 // caller returns the rights of the user who makes the request.
-func (c *call) caller() app.Principal { return c.cfg.Account(c.who.Name).Principal }
+func (c *call) caller() app.Principal { return c.cfg.Account(c.who.Name) }
 
 // contextAs returns a context in which c.lattice has the rights of who instead of the caller's.
 func (c *call) contextAs(who app.Principal) context.Context {
@@ -22,7 +21,7 @@ func (c *call) contextAs(who app.Principal) context.Context {
 
 // rightsIn returns an owner's rights, or the project's if the owner can no longer change it.
 func (s *Server) rightsIn(project string, owner app.Owner) app.Principal {
-	who := owner.Principal(s.cfg.Account(owner.Name), time.Time{})
+	who := owner.Principal(s.cfg.Account(owner.Name))
 	if who.CheckEdit(project) != nil {
 		return app.ProjectPrincipal(project)
 	}
@@ -56,10 +55,10 @@ func (c *call) drainRights(s cfService) (app.Principal, error) {
 		if !work.IsCoveredBy(user) {
 			return app.Principal{}, nil
 		}
-		return user.Principal, nil
+		return user, nil
 	}
 
-	// A drain that was stored without its user can keep, but never gain, an admin's rights.
+	// A drain whose user is unknown can keep, but never gain, an admin's rights.
 	drains, err := c.lattice.LogDrains(c.r.Context())
 	if slices.ContainsFunc(drains, func(d app.LogDrainStatus) bool { return d.Name == s.DrainName() && !d.Restricted }) {
 		return c.caller(), err

@@ -52,7 +52,7 @@ func (c *call) recordStart(a *cfApp, now app.App, fromGroup []string) error {
 	return err
 }
 
-// dropStale forgets the changes that only wait for the first start, once that is over. Older records may still have them.
+// dropStale forgets the changes that only wait for the first start, once that is over. A request that overlaps it can leave some.
 func (r *appRecord) dropStale() {
 	if r.Started && r.Parent == "" {
 		r.Change.Instances = nil

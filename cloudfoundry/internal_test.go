@@ -2,19 +2,14 @@ package cloudfoundry
 
 import (
 	"fmt"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
-	"reflect"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"lattice/api"
 	"lattice/app"
-	"lattice/internal/table"
-	"lattice/store/storetest"
 )
 
 func TestUnusedSSHCodesAreLimitedForEachUser(t *testing.T) {
@@ -36,39 +31,6 @@ func TestUnusedSSHCodesAreLimitedForEachUser(t *testing.T) {
 		time.Sleep(sshCodeTTL + time.Second)
 		create("ann", true)
 	})
-}
-
-func TestQuotasOfTheFirstVersionAreAppliedOnce(t *testing.T) {
-	cfg := Config{Records: storetest.Open(t), Log: slog.New(slog.DiscardHandler)}
-	for key, row := range map[string]string{
-		"quota/q1": `{"GUID":"q1","Org":"o","Limits":{"apps.total_memory_in_mb":64,"routes.total_routes":5}}`,
-		"quota/q2": `{"GUID":"q2","Limits":{"apps.total_instances":3}}`,
-		"org/o":    `{"GUID":"o","Quota":"q2"}`,
-		"space/a":  `{"GUID":"a","Org":"o","Project":"shop","Quota":"q1"}`,
-		"space/b":  `{"GUID":"b","Org":"o","Project":"bank"}`,
-		"space/c":  `{"GUID":"c","Org":"other","Project":"blog"}`,
-	} {
-		if err := cfg.Records.Write(table.Batch{"records/" + key: []byte(row)}); err != nil {
-			t.Fatal(err)
-		}
-	}
-
-	shared := app.SharedQuota{Name: "o", Quota: app.Quota{Instances: new(3)}}
-	first := map[string]app.Project{"shop": {Quota: app.Quota{MemoryMB: new(64)}, SharedQuota: shared}, "bank": {SharedQuota: shared}}
-	for start, want := range []map[string]app.Project{first, {}} {
-		got := map[string]app.Project{}
-		s, err := New(cfg)
-		if err == nil {
-			err = s.ApplyOldQuotas(func(project string, c api.ProjectChange) error {
-				p := c.Apply(app.Project{})
-				got[project] = app.Project{Quota: p.Quota, SharedQuota: p.SharedQuota}
-				return nil
-			})
-		}
-		if err != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("start %d: got %+v and %v, want %+v", start, got, err, want)
-		}
-	}
 }
 
 func TestSelector(t *testing.T) {

@@ -78,8 +78,7 @@ func (c *call) setPolicies(connect bool) (any, error) {
 	return empty{}, nil
 }
 
-// isConnected reports whether an app may connect to all ports of another one: after ltc app connect, or
-// with a policy that was stored without its ports.
+// isConnected reports whether an app may connect to all ports of another one, as after ltc app connect.
 func isConnected(from, to cfApp) bool {
 	return slices.Contains(to.next().Clients, app.ClientName(from.App))
 }

@@ -359,35 +359,6 @@ func (q quotaRecord) sharedBy(org string) *app.SharedQuota {
 	return &app.SharedQuota{Name: org, Quota: q.quota()}
 }
 
-// ApplyOldQuotas gives projects the quotas that were assigned to their spaces and organizations but never enforced,
-// because Cloud Foundry's API has been turned off since. The migration runs only once, so as not to undo
-// changes that admins make with ltc. Call ApplyOldQuotas before the server gets requests.
-func (s *Server) ApplyOldQuotas(change ProjectChanger) error {
-	if done, _ := s.upgrades.get("quotas"); done {
-		return nil
-	}
-
-	for _, space := range s.spaces.all() {
-		var c api.ProjectChange
-		if q, _ := s.quotas.get(space.Quota); q.quota().IsSet() {
-			c.Quota = q.change()
-		}
-
-		org, _ := s.orgs.get(space.Org)
-		if q, _ := s.quotas.get(s.quotaOf(org)); q.quota().IsSet() && space.Org != s.derive("org", "") { // see checkAssignment
-			c.SharedQuota = q.sharedBy(space.Org)
-		}
-		if c.Quota != nil || c.SharedQuota != nil {
-			if err := change(space.Project, c); err != nil {
-				return err
-			}
-			s.cfg.Log.Warn("a quota that was assigned with cf is enforced from now on", "project", space.Project)
-		}
-	}
-
-	return s.upgrades.put("quotas", true)
-}
-
 // quotaCheckTime is how long a request may spend in checkQuota, while the changes of all other users wait. A dry run
 // can wait much longer, for the user's other ones or for a registry.
 const quotaCheckTime = 2 * time.Second

@@ -34,7 +34,6 @@ type tables struct {
 	fresh     records[freshDomain]
 	refusals  records[[]time.Time] // of SSH logins, by app; the newest last
 	deleted   records[usageApp]
-	upgrades  records[bool] // the steps that are done, by name
 }
 
 // load reads the tables.
@@ -59,7 +58,6 @@ func (s *Server) load() error {
 		s.fresh.open("fresh", s),
 		s.refusals.open("ssh-refusals", s),
 		s.deleted.open("deleted-app", s),
-		s.upgrades.open("upgrade", s),
 	)
 }
 

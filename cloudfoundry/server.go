@@ -40,7 +40,7 @@ const (
 // Config configures the server. All fields are required unless
 // noted otherwise.
 type Config struct {
-	Account func(name string) app.Account // returns the user who has a name now, or the zero value
+	Account func(name string) app.Principal // returns the user who has a name now, or the zero value
 
 	API     http.Handler // Lattice's API, which also answers all other requests
 	Records table.Store

@@ -63,7 +63,7 @@ func (k Recovery[T]) Checkpoint(ctx context.Context, state T) {
 	o.save()
 }
 
-// Adopt begins an operation that settles work without a checkpoint, left by an earlier version or found in a restored store. It claims
+// Adopt begins an operation that settles work without a checkpoint, such as what is found in a restored store. It claims
 // nothing. Adopt does nothing if an operation with that kind and subject has a checkpoint.
 func (k Recovery[T]) Adopt(r *Runner, spec Spec, state T) {
 	r.mu.Lock()

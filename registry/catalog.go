@@ -130,10 +130,9 @@ func (c *catalog) delete(l link) error {
 	return c.images.Delete(l.key())
 }
 
-// importDisk adds the names that are only on the disk. That is how images from before there was a catalog get into the
-// catalog, and how a single brain keeps images if the store was damaged, lost or replaced by an older store. With
-// several brains, such names have been deleted while this brain was away, so only names whose rows are damaged are
-// taken.
+// importDisk adds the names that are only on the disk. That is how a store without a catalog gets one, and how a single brain
+// keeps images if the store was damaged, lost or replaced by an older store. With several brains, such names have been deleted while
+// this brain was away, so only names whose rows are damaged are taken.
 func (c *catalog) importDisk(d *disk, onDisk imageSet, all bool) error {
 	images := map[string]*imageRecord{}
 	tags := map[string]*digest.Digest{}

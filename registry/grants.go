@@ -101,7 +101,7 @@ func (r *Registry) isGranted(ctx context.Context, p puller, repo, dgst string) b
 		return true
 	}
 
-	for key, users := range r.cfg.InUse() { // apps from before there were grants
+	for key, users := range r.cfg.InUse() { // an app may lack a grant, as after its adoption
 		if d, ok := strings.CutPrefix(key, repo+"@"); ok && anyInProject(users, p.project) {
 			running = append(running, digest.Digest(d))
 		}
@@ -175,7 +175,7 @@ func (r *Registry) rulesForCells(repo string) (projects []string) {
 
 	for key := range r.cfg.InUse() {
 		if _, granted := grants[key]; !granted && strings.HasPrefix(key, repo+"@") {
-			return nil // of an app from before there were grants, which must still start
+			return nil // of an app without a grant, which must still start
 		}
 	}
 

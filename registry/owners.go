@@ -8,7 +8,7 @@ import (
 	"lattice/app"
 )
 
-// ImageOwners implements app.ImageOwners. It goes by the records of builds and tags, so it also knows the images of earlier versions.
+// ImageOwners implements app.ImageOwners. It goes by the records of builds and tags.
 func (r *Registry) ImageOwners(repo string) []string {
 	var owners []string
 	for _, t := range r.tags.Each {

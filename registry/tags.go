@@ -26,7 +26,7 @@ type projectTag struct {
 	At      time.Time `json:"at,omitzero"` // zero if the tag was adopted from an app
 
 	By         string `json:"by,omitempty"`         // who built the image, as app.Principal.Actor
-	UserID     string `json:"user_id,omitempty"`    // empty if built by a deploy, or if only By was stored
+	UserID     string `json:"user_id,omitempty"`    // empty if built by a deploy
 	Restricted bool   `json:"restricted,omitempty"` // that user isn't an admin
 
 	Inherited bool `json:"inherited,omitempty"` // a fork has it from its parent
@@ -51,12 +51,7 @@ func (t projectTag) isFor(who app.Principal, user string, inUse func() map[strin
 // isOwnBuildOf reports whether a user has built the image themselves, which makes the image's name available in their
 // other projects.
 func (t projectTag) isOwnBuildOf(who app.Principal) bool {
-	if t.UserID != "" {
-		return t.UserID == who.ID
-	}
-	// Without a UserID, an editor's builds look just like the builds of commits, so only an admin's are known to be their
-	// own.
-	return t.isBuilt() && !t.Restricted && who.IsAdmin() && t.By != "" && t.By == who.Name
+	return t.UserID != "" && t.UserID == who.ID
 }
 
 // describe returns the tag for a user of a project, who calls it name.

@@ -71,7 +71,7 @@ func (s *Scheduler) FollowWork() []app.Work {
 	var all []app.Work
 	add := func(kind app.WorkKind, name, project string, f app.Follow) {
 		if f.IsOn() {
-			all = append(all, app.Work{Kind: kind, Name: name, Project: project, Owner: f.SetUpBy(), Since: f.Since})
+			all = append(all, app.Work{Kind: kind, Name: name, Project: project, Owner: f.Owner, Since: f.Since})
 		}
 	}
 	for name := range s.apps {

@@ -180,8 +180,7 @@ func (s *server) sessionOf(r *http.Request) (*loginSession, bool) {
 
 // sessionToken returns the session token of a request, or "".
 //
-// A session must never be in a cookie: browsers send cookies to every port of a host, and so to apps. Sessions that
-// were issued as cookies lack the prefix, and are therefore worthless although their rows may still be stored.
+// A session must never be in a cookie: browsers send cookies to every port of a host, and so to apps.
 func sessionToken(r *http.Request) string {
 	offered := []string{bearerToken(r.Header.Get("Authorization"))}
 	if offered[0] == "" {

@@ -4,13 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"lattice/api"
 	"lattice/app"
 	"lattice/internal/table"
 )
@@ -117,28 +115,5 @@ func TestLoginsOnAFullDisk(t *testing.T) {
 	err := ss.delete(before)
 	if _, open := ss.get(before); open || !errors.Is(err, app.ErrDiskFull) {
 		t.Errorf("a logout that can't be saved: got %v; still open: %v", err, open)
-	}
-}
-
-// Apps may have collected sessions that were issued as cookies.
-func TestSessionsOfCookiesAreOver(t *testing.T) {
-	const cookie = "LEAKED"
-	db := &countingStore{}
-	before := restartSessions(t, db)
-	row, _ := before.stored.Get(hashOf(logIn(t, before)))
-	if err := before.stored.Put(hashOf(cookie), row); err != nil {
-		t.Fatal(err)
-	}
-
-	s := &server{loginSessions: restartSessions(t, db)}
-	for _, header := range []http.Header{
-		{"Cookie": {"__Host-lattice=" + cookie}},
-		{"Authorization": {"Bearer " + cookie}},
-		{"Authorization": {"Bearer " + api.SessionTokenPrefix + cookie}},
-		{"Sec-Websocket-Protocol": {"lattice, " + cookie}},
-	} {
-		if _, open := s.sessionOf(&http.Request{Header: header}); open {
-			t.Errorf("%v is logged in", header)
-		}
 	}
 }

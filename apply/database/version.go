@@ -42,7 +42,7 @@ func (t *Template) Major(i Image) string {
 	return cmp.Or(firstGroup(t.MajorInEnv, i.Env...), firstGroup(t.MajorInTag, tag))
 }
 
-// MayBeMajor reports whether a result of Major can be the version that was recorded. Older records of Redis lack the minor version.
+// MayBeMajor reports whether a result of Major can be the version that was recorded. A record of Redis may lack the minor version.
 func MayBeMajor(major, recorded string) bool {
 	return major == recorded || strings.HasPrefix(major, recorded+".")
 }

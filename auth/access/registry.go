@@ -80,7 +80,7 @@ func (d Directory) buildByToken(token string, task func(name string) (app.Task, 
 	if err != nil || t.Build == nil || t.State == app.Completed || !hmac.Equal([]byte(token), []byte(d.BuildToken(t))) {
 		return t, app.Unauthorized("this is not the token of a running build")
 	}
-	if t.Owner.ID == "" { // the build began before the upgrade
+	if t.Owner.ID == "" { // no user is known to have started it
 		return t, nil
 	}
 

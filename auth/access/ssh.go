@@ -30,7 +30,7 @@ func (d Directory) SSHUserByKey(key sshd.Key) (sshd.User, error) {
 
 // SSHUserByName returns the user who has a name now, which may be app.AdminName. Viewers are refused.
 func (d Directory) SSHUserByName(name string) (sshd.User, error) {
-	return d.sshUser(name, d.Account(name).Principal)
+	return d.sshUser(name, d.Account(name))
 }
 
 // sshUser returns a user who has logged in as seen. Their access ends if they are a viewer, are removed, or get other

@@ -30,31 +30,31 @@ func New(secrets *auth.Secrets, users *auth.Users, ca *auth.CA) Directory {
 
 // Caller returns the user with a name, which may be app.AdminName.
 func (d Directory) Caller(name string) (app.Principal, bool) {
-	who := d.Account(name).Principal
+	who := d.Account(name)
 	return who, who.Name != ""
 }
 
 // Account returns the user or named token with a name, which may be app.AdminName, or the zero value.
-func (d Directory) Account(name string) app.Account {
+func (d Directory) Account(name string) app.Principal {
 	if name == app.AdminName {
-		admin := app.Account{Principal: app.AdminToken(), BeforeIDs: true}
+		admin := app.AdminToken()
 		admin.Forks = d.Forks
 		admin.CredentialsSince = d.secrets.AdminSince()
 		return admin
 	}
 	if t, isToken := d.users.FindToken(name); isToken && t.FullName() == name {
-		return app.Account{Principal: t.Principal(d.Account(t.User).Principal, time.Now()), CreatedAt: t.CreatedAt}
+		return t.Principal(d.Account(t.User), time.Now())
 	}
 	user, _ := d.users.Find(name)
-	return d.toAccount(user)
+	return d.toCaller(user)
 }
 
 // IsDamaged reports whether a user's record can't be read.
 func (d Directory) IsDamaged(name string) bool { return d.users.IsDamaged(name) }
 
 // Resolve returns the rights that the owner of a record has now. See app.Owner.Principal.
-func (d Directory) Resolve(o app.Owner, since time.Time) app.Principal {
-	return o.Principal(d.Account(o.Name), since)
+func (d Directory) Resolve(o app.Owner, _ time.Time) app.Principal {
+	return o.Principal(d.Account(o.Name))
 }
 
 // Accounts returns all users, and the named tokens that work.
@@ -126,13 +126,13 @@ func (d Directory) fullToken(secret auth.Secret) string {
 
 // PlanChange returns a user with the rights that would result from ChangeUser. The error is app.ErrNotFound or
 // app.ErrInvalid.
-func (d Directory) PlanChange(name string, r api.UserChange) (app.Account, api.UserStatus, error) {
+func (d Directory) PlanChange(name string, r api.UserChange) (app.Principal, api.UserStatus, error) {
 	user, exists := d.users.Find(name)
 	if !exists {
-		return app.Account{}, api.UserStatus{}, fmt.Errorf("user %.100q %w", name, app.ErrNotFound)
+		return app.Principal{}, api.UserStatus{}, fmt.Errorf("user %.100q %w", name, app.ErrNotFound)
 	}
 	if r.Rights == nil {
-		return d.toAccount(user), userStatus(user), nil
+		return d.toCaller(user), userStatus(user), nil
 	}
 
 	role := cmp.Or(app.Role(r.Rights.Role), user.Role)
@@ -141,7 +141,7 @@ func (d Directory) PlanChange(name string, r api.UserChange) (app.Account, api.U
 		projects = user.Projects
 	}
 	user, err := user.WithRights(role, projects)
-	return d.toAccount(user), userStatus(user), err
+	return d.toCaller(user), userStatus(user), err
 }
 
 func (d Directory) ChangeUser(name string, r api.UserChange) (api.NewUser, error) {
@@ -307,8 +307,4 @@ func (d Directory) ReplaceAdminToken() (api.NewUser, error) {
 
 func (d Directory) toCaller(u auth.User) app.Principal {
 	return app.Principal{ID: u.ID, Name: u.Name, Role: u.Role, Projects: u.Projects, CredentialsSince: u.Changed, Forks: d.Forks}
-}
-
-func (d Directory) toAccount(u auth.User) app.Account {
-	return app.Account{Principal: d.toCaller(u), CreatedAt: u.Created, BeforeIDs: u.BeforeIDs}
 }

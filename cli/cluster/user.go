@@ -380,7 +380,7 @@ func printWork(st *cmdutil.Streams, all []app.Work) {
 			switch {
 			case w.Outcome != outcome:
 			case w.Owner == app.Owner{}:
-				st.Info("  %-7s  %s, which has no owner but may be theirs: %s", outcome, w, w.Advice())
+				st.Info("  %-7s  %s, whose owner is unknown: %s", outcome, w, w.Advice())
 			case outcome == app.OutcomePauses:
 				st.Info("  %-7s  %s: %s", outcome, w, w.Advice())
 			default:

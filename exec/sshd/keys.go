@@ -82,7 +82,7 @@ func (k HostKey) Fingerprint() string { return ssh.FingerprintSHA256(k.signer.Pu
 type Key struct {
 	Name    string // unique among the keys of User
 	User    string
-	UserID  string // empty if only the user's name was stored
+	UserID  string
 	Created time.Time
 
 	public ssh.PublicKey
@@ -100,8 +100,7 @@ func (k Key) row() string { return k.User + "/" + k.Name }
 // MarshalText returns the key as a line for parseLine.
 func (k Key) MarshalText() ([]byte, error) {
 	line := bytes.TrimSpace(ssh.MarshalAuthorizedKey(k.public))
-	line = fmt.Appendf(line, " %s %s %s %s", k.Name, k.User, k.Created.Format(time.RFC3339), k.UserID)
-	return bytes.TrimSpace(line), nil
+	return fmt.Appendf(line, " %s %s %s %s", k.Name, k.User, k.Created.Format(time.RFC3339), k.UserID), nil
 }
 
 // Work returns the key and its owner as an app.Work named USER:NAME.
@@ -136,14 +135,11 @@ func (k *AuthorizedKeys) Damaged() (err error) {
 	return err
 }
 
-// parseLine parses a line of the form TYPE BASE64 NAME USER TIME [USER-ID].
+// parseLine parses a line of the form TYPE BASE64 NAME USER TIME USER-ID.
 func parseLine(line string) (Key, error) {
 	f := strings.Fields(line)
-	if len(f) == 5 {
-		f = append(f, "")
-	}
 	if len(f) != 6 {
-		return Key{}, errors.New("it must be TYPE KEY NAME USER TIME")
+		return Key{}, errors.New("it must be TYPE KEY NAME USER TIME USER-ID")
 	}
 
 	raw, err := base64.StdEncoding.DecodeString(f[1])
@@ -199,7 +195,7 @@ func (k *AuthorizedKeys) Add(name string, owner app.Owner, text string) (Key, er
 		name = strings.Join(strings.Fields(comment), "-")
 	}
 	key := Key{Name: name, User: user, UserID: owner.ID, Created: time.Now().UTC().Truncate(time.Second), public: public}
-	if !isWord(name) || !isWord(user) {
+	if !isWord(name) || !isWord(user) || !isWord(owner.ID) {
 		return Key{}, app.Invalid("invalid key name %.100q: it must be one word of at most 100 characters: choose one with --name", name)
 	}
 

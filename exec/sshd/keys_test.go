@@ -41,7 +41,7 @@ func TestAuthorizedKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	added, err := k.Add("", app.Owner{Name: "ann"}, goodKey)
+	added, err := k.Add("", app.Owner{ID: "1", Name: "ann"}, goodKey)
 	if err != nil || added.Name != "ann@laptop" {
 		t.Fatalf("%+v %v", added, err)
 	}
@@ -51,7 +51,7 @@ func TestAuthorizedKeys(t *testing.T) {
 		"a name of several words": "ssh-ed25519 " + strings.Fields(goodKey)[1],
 		"dsa":                     "ssh-dss AAAAB3NzaC1kc3MAAACBAP", "twice": goodKey, "long": strings.Repeat("x", 1<<20),
 	} {
-		if _, err := k.Add(name, app.Owner{Name: "ann"}, text); !errors.Is(err, app.ErrInvalid) && !errors.Is(err, app.ErrExists) {
+		if _, err := k.Add(name, app.Owner{ID: "1", Name: "ann"}, text); !errors.Is(err, app.ErrInvalid) && !errors.Is(err, app.ErrExists) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -87,7 +87,7 @@ func TestCommentWithSpacesBecomesOneWord(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	added, err := k.Add("", app.Owner{Name: "ann"}, strings.Replace(goodKey, "ann@", "ann smith@", 1))
+	added, err := k.Add("", app.Owner{ID: "1", Name: "ann"}, strings.Replace(goodKey, "ann@", "ann smith@", 1))
 	if err != nil || added.Name != "ann-smith@laptop" {
 		t.Errorf("got %q and %v", added.Name, err)
 	}
@@ -101,7 +101,7 @@ func FuzzAddKey(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := k.Add(name, app.Owner{Name: "ann"}, text); err != nil {
+		if _, err := k.Add(name, app.Owner{ID: "1", Name: "ann"}, text); err != nil {
 			return
 		}
 		if again, err := sshd.OpenAuthorizedKeys(db); err != nil || len(again.List()) != 1 {
@@ -119,7 +119,7 @@ func TestKeysAreLimitedForEachUser(t *testing.T) {
 	add := func(user string, i int) error {
 		public, err := ssh.NewPublicKey(ed25519.NewKeyFromSeed(fmt.Appendf(nil, "%32d", i)).Public())
 		if err == nil {
-			_, err = keys.Add(fmt.Sprint(i), app.Owner{Name: user}, string(ssh.MarshalAuthorizedKey(public)))
+			_, err = keys.Add(fmt.Sprint(i), app.Owner{ID: "1", Name: user}, string(ssh.MarshalAuthorizedKey(public)))
 		}
 		return err
 	}

@@ -197,7 +197,7 @@ func TestLoginWithKey(t *testing.T) {
 	if _, _, err := p.dial("web", ssh.PublicKeys(signer)); err == nil {
 		t.Error("a key that is not known lets in")
 	}
-	if _, err := p.keys.Add("laptop", app.Owner{Name: "ann"}, string(ssh.MarshalAuthorizedKey(signer.PublicKey()))); err != nil {
+	if _, err := p.keys.Add("laptop", app.Owner{ID: "1", Name: "ann"}, string(ssh.MarshalAuthorizedKey(signer.PublicKey()))); err != nil {
 		t.Fatal(err)
 	}
 

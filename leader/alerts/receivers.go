@@ -235,8 +235,7 @@ func (s *Set) RemoveReceiver(name string) error {
 func (s *Set) Work() []app.Work {
 	var all []app.Work
 	for _, r := range s.Receivers() {
-		owner := cmp.Or(r.Owner, app.Owner{Name: r.User})
-		all = append(all, app.Work{Kind: app.WorkReceiver, Name: r.Name, Project: r.Project, Owner: owner, NeedsAdmin: r.User == ""})
+		all = append(all, app.Work{Kind: app.WorkReceiver, Name: r.Name, Project: r.Project, Owner: r.Owner, NeedsAdmin: r.User == ""})
 	}
 	return all
 }

@@ -87,7 +87,7 @@ func (m *Manager) checkImage(ctx context.Context, s service, next app.App) error
 	}
 
 	was := s.Versions[0].DatabaseVersion
-	if was.Variant == "" { // older records lack it, and Redis's minor version
+	if was.Variant == "" { // the record may also lack Redis's minor version then, and only the image knows
 		running, _ := m.identify(ctx, s.template, s.status.App) // without the image, its tag still tells
 		was.Variant = running.Variant
 		if database.MayBeMajor(running.Major, was.Major) {

@@ -157,8 +157,8 @@ func (m *Manager) runWithPassword(ctx context.Context, s service, password strin
 	return m.cfg.Scheduler.ForgetRevisions(name) // they have the former password
 }
 
-// withStartupOf returns a with the parts of another app that give a server its password and its certificate. Apps from version 0.3.0
-// lack them. A command that its user has set stays.
+// withStartupOf returns a with the parts of another app that give a server its password and its certificate. An app that lacks
+// them gets them here, because it's restarted anyway. A command that its user has set stays.
 func withStartupOf(t *database.Template, a, other app.App) app.App {
 	if _, isSet := a.Env[t.CertificateVariable]; !isSet && t.CertificateVariable != "" {
 		a.Env = maps.Collect(maps.All(a.Env))
@@ -220,8 +220,8 @@ func (m *Manager) setCredentials(ctx context.Context, s service, password string
 	return change.Apps, err
 }
 
-// CheckLogin returns an error unless a managed database that is ready accepts the login in its URL. A server of version 0.3.0, or
-// with its user's own command, keeps the password of restored data, so CheckLogin first gives it the right one.
+// CheckLogin returns an error unless a managed database that is ready accepts the login in its URL. A server without the template's
+// command keeps the password of restored data, so CheckLogin first gives it the right one.
 func (m *Manager) CheckLogin(ctx context.Context, name string) error {
 	unlock, err := m.lock(ctx, name)
 	if err != nil {

@@ -178,7 +178,7 @@ func withoutLateSnapshots(target record, undone, chosen []record, volumesOf func
 		if !isChosen && (rec.State != app.ReleaseSucceeded || rec.Number <= lastRan) {
 			continue
 		}
-		for _, v := range volumesOf(rec.dataUsers()) {
+		for _, v := range volumesOf(rec.DataUsers) {
 			isItsOwn := v.CreatedAt.After(rec.CreatedAt) && v.CreatedAt.Before(rec.EndedAt) // target has had no data there
 			for _, item := range []string{v.ID, v.App} {
 				if first, isKnown := changedBy[item]; !isItsOwn && (!isKnown || rec.Number < first) {
@@ -193,14 +193,6 @@ func withoutLateSnapshots(target record, undone, chosen []record, volumesOf func
 		inTime[i].Snapshot = rec.Snapshot.Only(func(item string) bool { return changedBy[item] == 0 || changedBy[item] >= rec.Number })
 	}
 	return earliestSnapshots(inTime, nil)
-}
-
-// dataUsers returns DataUsers, or an estimate for a release of version 0.3.0.
-func (rec record) dataUsers() []string {
-	if rec.DataUsers == nil && rec.Snapshot.Name != "" {
-		return rec.Apps
-	}
-	return rec.DataUsers
 }
 
 // SnapshotsToRestore implements volumesnapshots.Releases.

@@ -127,7 +127,7 @@ type leftJob struct {
 	former   *app.App // nil: the release has added it
 }
 
-// leftJobOf returns the job with a name that rec has left, if it's still like that. Rollbacks of version 0.3.0 have left all theirs.
+// leftJobOf returns the job with a name that rec has left, if it's still like that. If rec has succeeded, it is a rollback.
 func (r *Runner) leftJobOf(rec record, name string) (job leftJob, isLeft bool) {
 	now := r.appNow(name)
 	kept, _ := heldJobs(r.recordsOf(rec.Project), rec.Name)

@@ -57,10 +57,9 @@ type record struct {
 	Hooks []string `json:"hooks,omitempty"`
 
 	// Until the release has ended:
-	Planned []string      `json:"planned,omitempty"` // the apps to create or update
-	Failure string        `json:"failure,omitempty"` // why it is being undone
-	Crashed string        `json:"crashed,omitempty"` // the app for which it was revoked
-	Before  []formerEntry `json:"before,omitempty"`
+	Planned []string `json:"planned,omitempty"` // the apps to create or update
+	Failure string   `json:"failure,omitempty"` // why it is being undone
+	Crashed string   `json:"crashed,omitempty"` // the app for which it was revoked
 
 	Migrations []string          `json:"migrations,omitempty"` // see app.ReleaseRequest
 	DataUsers  []string          `json:"data_users,omitempty"` // the apps whose new versions could change data, with or without snapshots
@@ -78,12 +77,6 @@ type record struct {
 	Images       []usedImage       `json:"images,omitempty"`
 	Fingerprints fingerprints      `json:"fingerprints,omitempty"` // of the last commit; nil if other files were deployed since
 	RolledBack   bool              `json:"rolled_back,omitempty"`  // the project was rolled back since that commit
-}
-
-// A formerEntry is what an unfinished deploy that isn't a release has instead of a journal.
-type formerEntry struct {
-	Name string `json:"name"`
-	state
 }
 
 // A setName identifies the releases that follow each other. Most projects have one set.

@@ -1,7 +1,6 @@
 package deploys
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -181,17 +180,6 @@ func TestReleasesAreBounded(t *testing.T) {
 		if got := fmt.Sprint(expired(tt.all, func(record) bool { return tt.hasApps })); got != tt.want {
 			t.Errorf("%s: %s expire, want %s", name, got, tt.want)
 		}
-	}
-}
-
-func TestUnfinishedDeployOfVersion020(t *testing.T) {
-	var rec record
-	const stored = `{"state":"queued","before":[{"name":"web","app":{"name":"web","image":"old"},"running":true}]}`
-	if err := json.Unmarshal([]byte(stored), &rec); err != nil {
-		t.Fatal(err)
-	}
-	if got := planReversal(entry{Before: rec.Before[0].state}, version("new"), false, false).words(); got != "back settings" {
-		t.Errorf("got %q, want it to go back", got)
 	}
 }
 

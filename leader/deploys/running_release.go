@@ -131,9 +131,6 @@ func (r *Runner) reopen(l *runningRelease, run func(context.Context, *runningRel
 	if err != nil {
 		return l.op.End(err)
 	}
-	for _, old := range l.rec.Before {
-		c.journal = append(c.journal, entry{subject: subject{ofApp, old.Name}, Before: old.state})
-	}
 
 	l.source = c.source
 	l.journal = c.journal
@@ -320,7 +317,6 @@ func (r *Runner) finish(l *runningRelease, err error) app.Release {
 	rec := l.record()
 	rec.State = app.ReleaseSucceeded
 	rec.EndedAt = time.Now().UTC()
-	rec.Before = nil
 	rec.Planned = nil
 	rec.Migrations = nil
 	rec.Converting = nil

@@ -205,32 +205,6 @@ func (r *Runner) AddVariables(by app.Owner, project string, values map[string]st
 	})
 }
 
-// AdoptVariables stores the variables that were kept with a repository. They stay limited to that repository.
-func (r *Runner) AdoptVariables(by app.Owner, project, repository string, values map[string]string) error {
-	if who, err := r.user(by.Name, by.ID); err == nil {
-		by = who.Owner() // the record may have no ID
-	}
-
-	return r.editVariables(project, "", func(vars app.ProjectVariables) (app.ProjectVariables, error) {
-		next := vars.Clone()
-		for name, value := range values {
-			if had, exists := vars.Values[name]; exists && had.Value == value {
-				continue
-			}
-			next.Values[name] = app.Variable{
-				Name:       name,
-				Value:      value,
-				User:       by.Name,
-				UserID:     by.ID,
-				UpdatedAt:  time.Now().UTC(),
-				Repository: repository,
-			}
-			delete(next.Removed, name)
-		}
-		return next, nil
-	})
-}
-
 // boundUnset returns next, with the lists of unset names from before if they have grown too long. A deploy that needs a
 // missing name asks for its value.
 func boundUnset(before, next app.ProjectVariables) app.ProjectVariables {

@@ -84,10 +84,15 @@ func TestVariablesOfProjectsWithoutReleases(t *testing.T) {
 	}
 }
 
-func TestVariablesOfARepositoryOfVersion020(t *testing.T) {
+func TestVariablesThatAreLimitedToARepository(t *testing.T) {
 	const url = "https://example.com/shop"
 	r := runnerWithEditors(t)
-	err := errors.Join(r.AdoptVariables(app.Owner{Name: "ann"}, "shop", url, map[string]string{"OLD": "1", "NEW": "1"}),
+	limited := variablesRow{}
+	limited.Values = map[string]app.Variable{}
+	for _, name := range []string{"OLD", "NEW"} {
+		limited.Values[name] = app.Variable{Name: name, Value: "1", User: "ann", UserID: userNamed("ann").ID, Repository: url}
+	}
+	err := errors.Join(r.variables.Put("shop", limited),
 		r.StoreVariables(userNamed("ann").Owner(), "shop", app.VariablesChange{Set: map[string]string{"NEW": "2"}}))
 	if vars, _ := r.VariablesFor(userNamed("bob"), "shop"); err != nil || fmt.Sprint(vars.Env()) != "map[NEW:2]" {
 		t.Fatalf("an editor reads %v; error: %v", vars.Env(), err)

@@ -64,7 +64,6 @@ type Config struct {
 	// CheckPreviews returns an error unless who may give a project these settings.
 	CheckPreviews func(who app.Principal, p app.Project, next app.PreviewSettings) error
 
-	Accounts   func() []app.Principal // returns all users and named tokens
 	Routers    func() app.Routers
 	ForgetLogs func(names ...string)
 	Emit       func(app.Event)
@@ -74,7 +73,7 @@ type Config struct {
 // A record has the parts of a fork that only the brain may see.
 type record struct {
 	Password string      `json:"password" secret:"value"`
-	KnownTo  []app.Owner `json:"known_to"` // who has seen Password; nil if the record is older than this field
+	KnownTo  []app.Owner `json:"known_to"` // who has seen Password
 	StoreID  string      `json:"store_id"` // Config.StoreID when the fork's state and expiry were last known to be current
 
 	Complete bool   `json:"complete,omitempty"` // the fork has been created, so it may have data of its own

@@ -55,17 +55,6 @@ func (m *Manager) showPassword(who app.Principal, name string) (password string,
 	return password, nil
 }
 
-// assumeKnown fills KnownTo in a record that lacks it, with everybody who can see the password now.
-func (m *Manager) assumeKnown(p app.Project) error {
-	known := []app.Owner{{ID: app.AdminName, Name: app.AdminName}}
-	for _, who := range m.cfg.Accounts() {
-		if m.mayEnter(who, p) {
-			known = append(known, who.Owner())
-		}
-	}
-	return m.editRecord(p.Name, func(rec *record) { rec.KnownTo = known })
-}
-
 // Work returns an entry for each fork and each user or token that knows its password.
 func (m *Manager) Work() (all []app.Work) {
 	for name, rec := range m.records.Each {

@@ -94,9 +94,6 @@ func (m *Manager) sweep(ctx context.Context) {
 		var err error
 		rec, hasRecord := m.records.Get(p.Name)
 		isRemoving := p.Fork.State == app.ForkRemoving
-		if hasRecord && rec.KnownTo == nil && !isRemoving {
-			err = m.assumeKnown(p)
-		}
 
 		switch {
 		case busy[p.Name] != nil:

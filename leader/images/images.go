@@ -62,9 +62,6 @@ func Open(cfg registry.Config, sched *scheduler.Scheduler, bundled map[string]fu
 	}
 
 	im.deleteUnusedLogins()
-	if err := im.adoptTags(); err != nil {
-		im.log.Warn("can't record the image tags of older Compose services, retrying at the next start", "err", err)
-	}
 	return im, nil
 }
 

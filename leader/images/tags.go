@@ -12,26 +12,6 @@ import (
 	"lattice/registry"
 )
 
-// adoptTags gives tags to the Compose services that were deployed before projects had tags, so that these services get
-// the same images after 'down' and 'up'. Services with volumes come first: their data depends on the version.
-func (im *Images) adoptTags() error {
-	var apps []app.App
-	for _, s := range im.sched.Statuses() {
-		apps = append(apps, s.App)
-	}
-
-	for _, t := range im.sched.Tasks() {
-		t.App.Name = t.Name
-		if t.App.ApplySet != "" {
-			apps = append(apps, t.App)
-		}
-	}
-
-	apps = slices.DeleteFunc(apps, func(a app.App) bool { return !a.IsFromCompose() })
-	slices.SortStableFunc(apps, func(a, b app.App) int { return cmp.Compare(len(b.MountedVolumes()), len(a.MountedVolumes())) })
-	return im.Registry.AdoptTags(apps)
-}
-
 func (im *Images) isBundled(image string) bool {
 	_, ok := im.bundled[strings.TrimSuffix(image, ":latest")]
 	return ok
@@ -91,8 +71,8 @@ func (im *Images) Pull(ctx context.Context, r api.PullRequest) (app.ImageTag, er
 	return im.Registry.Pull(ctx, r.Project, r.Name, o)
 }
 
-// wasDownBeforeTags reports whether a project has volumes that were left behind before it had tags. There was no service to adopt
-// tags from, but their data depends on the version all the same.
+// wasDownBeforeTags reports whether a project has volumes that were left behind before it had tags. Nothing says which image has
+// written their data, which depends on the version all the same.
 func (im *Images) wasDownBeforeTags(project string) bool {
 	return project != app.DefaultProject && slices.ContainsFunc(im.sched.Volumes().List(), func(v app.VolumeStatus) bool {
 		return v.Project == project && v.State == app.VolumeOrphan && v.ComposeName == "" && !v.Directory && v.Replaced == nil

@@ -37,7 +37,7 @@ type Keeper struct {
 	Log     *slog.Logger
 
 	// Account returns the user who has a name, or the zero value. IsDamaged reports whether that user's record can't be read.
-	Account   func(name string) app.Account
+	Account   func(name string) app.Principal
 	IsDamaged func(name string) bool
 
 	mu sync.Mutex // held while users change, or work is released
@@ -57,7 +57,7 @@ func (k *Keeper) all(yield func(app.Work, Source) bool) {
 
 // Affected returns the work that a user would lose if their account became after, which is zero for a removal. The
 // result includes ownerless work that may be the user's, although such work stays.
-func (k *Keeper) Affected(name string, after app.Account) []app.Work {
+func (k *Keeper) Affected(name string, after app.Principal) []app.Work {
 	before := k.Account(name)
 	affected := []app.Work{}
 	for w := range k.all {
@@ -118,11 +118,7 @@ func (k *Keeper) Sweep(ctx context.Context) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 
-	err := k.release(ctx, func(w app.Work) bool {
-		// An upgrade deletes no keys. Old keys open nothing, and are listed by Findings.
-		isOldKey := w.Kind == app.WorkSSHKey && w.Owner.ID == ""
-		return w.Owner.Name != "" && !isOldKey && !k.IsDamaged(w.Owner.Name)
-	})
+	err := k.release(ctx, func(w app.Work) bool { return w.Owner.Name != "" && !k.IsDamaged(w.Owner.Name) })
 	if err != nil {
 		k.Log.Error("can't end the work of a former user, will retry", "err", err)
 	}

@@ -176,10 +176,6 @@ func (s *Set) round(ctx context.Context, r record) error {
 		}
 	}
 
-	if err := s.moveVariables(r); err != nil {
-		return err
-	}
-
 	commit, sec, err := s.look(ctx, r)
 	if err != nil || (commit == r.Commit && r.Done) {
 		return err

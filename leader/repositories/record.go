@@ -12,17 +12,14 @@ const maxTries = 10
 
 // A record is a repository in the store.
 type record struct {
-	app.Repository        // with its secrets hidden
+	app.Repository        // with its secrets hidden, and its Path in choice
 	Sealed         []byte `json:"sealed"` // secrets, encrypted
 
 	ID        string `json:"id"`      // assigned when a project gets a repository, and unchanged until the repository is removed
 	Version   string `json:"version"` // new when the newest commit has to be deployed again
 	User      string `json:"user"`
-	Orphaned  bool   `json:"orphaned,omitempty"` // there is no UserID, and somebody else has got the name of User
 	UserID    string `json:"user_id,omitempty"`
 	DeployKey string `json:"deploy_key,omitempty"`
-
-	VariablesMoved bool `json:"variables_moved,omitempty"` // the project has the variables
 
 	choice
 	progress
@@ -36,18 +33,15 @@ type progress struct {
 	Forced bool   `json:"forced,omitempty"` // a user has asked for this deploy, so it also undoes a rollback
 	Reset  bool   `json:"reset,omitempty"`  // it also undoes the settings made by hand
 
-	Selects bool `json:"selects,omitempty"` // the release of the try records its app.Selection
-
 	Done   bool   `json:"done,omitempty"`
 	Deploy string `json:"deploy,omitempty"` // if Done
 	Error  string `json:"error,omitempty"`  // if Done
 }
 
 type secrets struct {
-	Variables map[string]string `json:"variables,omitempty"` // no longer written; see Set.moveVariables
-	Token     string            `json:"token,omitempty"`
-	SSHKey    string            `json:"ssh_key,omitempty"`
-	Webhook   string            `json:"webhook"`
+	Token   string `json:"token,omitempty"`
+	SSHKey  string `json:"ssh_key,omitempty"`
+	Webhook string `json:"webhook"`
 
 	env map[string]string // the variables that the project will have; set by Set.prepare, and not stored
 }
@@ -95,7 +89,7 @@ func (p progress) deployIn(newestFirst []app.Release) app.Release {
 
 // begin returns the progress before a try of a commit.
 func (p progress) begin(commit string, newestFirst []app.Release) progress {
-	next := progress{Commit: commit, Tries: 1, Before: newestDeploy(newestFirst).ID, Forced: p.Commit == "", Selects: true}
+	next := progress{Commit: commit, Tries: 1, Before: newestDeploy(newestFirst).ID, Forced: p.Commit == ""}
 	if p.Commit == commit {
 		next.Tries += p.Tries
 		next.Forced = p.Forced
@@ -167,8 +161,5 @@ func (o *observation) setProblem(err error, now time.Time) {
 
 func (r record) work() app.Work {
 	owner := app.Owner{ID: r.UserID, Name: r.User, Project: r.Project}
-	if r.Orphaned {
-		owner.ID = "removed"
-	}
 	return app.Work{Kind: app.WorkRepository, Name: r.Project, Project: r.Project, Owner: owner}
 }

@@ -51,7 +51,6 @@ type Deployer interface {
 	Variables(project string) (app.ProjectVariables, error)
 	CheckVariables(who app.Principal, project string, change app.VariablesChange) (app.ProjectVariables, error)
 	StoreVariables(by app.Owner, project string, change app.VariablesChange) error
-	AdoptVariables(by app.Owner, project, repository string, values map[string]string) error
 }
 
 // Config configures a Set. All fields are required.
@@ -67,7 +66,7 @@ type Config struct {
 	// User returns how to connect for a user in a project, and a text that no other user of that name will have.
 	User func(name, project string) (d egress.Dialer, identity string)
 
-	Account func(name string) app.Account // returns the user who has a name now, or the zero value
+	Account func(name string) app.Principal // returns the user who has a name now, or the zero value
 }
 
 // A Set has the repositories of all projects during a term, and is safe for concurrent use.
@@ -90,28 +89,7 @@ func Open(cfg Config) (*Set, error) {
 	}
 	s := &Set{cfg: cfg, records: records, changed: notify.NewSignal(), followers: map[string]*follower{}}
 	s.downloads.PerKey = 2
-	for _, r := range records.All() {
-		if err := s.moveVariables(r); err != nil { // it is tried again before the next deploy
-			cfg.Log.Warn("can't move the variables of a repository to its project", "project", r.Project, "err", err)
-		}
-	}
 	return s, nil
-}
-
-// moveVariables gives a project the variables that are still stored with its repository.
-func (s *Set) moveVariables(r record) error {
-	if r.VariablesMoved || len(r.Variables) == 0 {
-		return nil
-	}
-
-	sec, err := s.unseal(r)
-	if err != nil {
-		return err
-	}
-	if err := s.cfg.Deployer.AdoptVariables(r.work().Owner, r.Project, r.URL, sec.Variables); err != nil {
-		return err
-	}
-	return s.update(r, func(r *record) { r.VariablesMoved = true })
 }
 
 // Repositories returns all repositories, sorted by project.
@@ -231,7 +209,6 @@ func (s *Set) Put(ctx context.Context, user string, want app.Repository) (app.Re
 			next.Version = now.Version
 			next.progress = now.progress
 			next.choice = now.choice
-			next.Path = now.Path
 		}
 
 		own := 0
@@ -297,7 +274,7 @@ func (s *Set) prepare(ctx context.Context, user string, want app.Repository) (r 
 	sec.env = vars.Env()
 	want.UnsetVariables = nil
 
-	r = record{Repository: want, User: user, UserID: app.PrincipalFromContext(ctx).ID, VariablesMoved: true}
+	r = record{Repository: want, User: user, UserID: app.PrincipalFromContext(ctx).ID}
 	ofSet, isKnown := s.cfg.Deployer.Selection(r.Project, r.SetName())
 	if err := r.choose(old, ofSet, isKnown).Validate(); err != nil {
 		return r, sec, err

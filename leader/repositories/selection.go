@@ -5,15 +5,13 @@ import "lattice/app"
 // This file decides which part of a repository its next commit deploys. Usually the releases of the set say so, because a push or an
 // upload can change that, too.
 
-// A choice is what a record knows about its app.Selection. Older records only have Repository.Path, and their releases have no Selection.
+// A choice is what a record knows about its app.Selection.
 type choice struct {
-	Selection app.Selection  `json:"selection,omitzero"` // for when the releases can't say; its Path is also Repository.Path
+	Selection app.Selection  `json:"selection,omitzero"` // for when the releases can't say
 	Trial     *app.Selection `json:"trial,omitempty"`    // a change that is taken back unless the next deploy succeeds
 
 	// IsFirst means that no commit has succeeded yet. Selection then outlasts failures, since the commit with the fix has no other.
 	IsFirst bool `json:"is_first,omitempty"`
-
-	IsInReleases bool `json:"is_in_releases,omitempty"` // a release has recorded Selection, so the set's counts even if it's zero
 }
 
 // selectionGiven returns what the next commit deploys, given the results of app.SelectionOf for the repository's set.
@@ -21,13 +19,10 @@ func (r record) selectionGiven(ofSet app.Selection, isKnown bool) app.Selection 
 	if r.Trial != nil {
 		return *r.Trial
 	}
-	if !r.IsFirst && isKnown && (r.IsInReleases || !ofSet.IsZero()) {
+	if !r.IsFirst && isKnown {
 		return ofSet
 	}
-
-	own := r.Selection
-	own.Path = r.Path
-	return own
+	return r.Selection
 }
 
 // choose makes a choice of the request in r, and returns what that deploys. old is zero for a project's first repository.
@@ -39,16 +34,16 @@ func (r *record) choose(old record, ofSet app.Selection, isKnown bool) app.Selec
 	}
 	want := r.SelectionAfter(before, old.URL != "")
 	r.Select = app.SelectionChange{}
+	r.Path = ""
 
 	r.choice = choice{Selection: want, IsFirst: true}
 	if isFollowed && isKnown && !old.IsFirst {
 		old.Trial = nil
-		r.choice = choice{Selection: old.selectionGiven(ofSet, isKnown), IsInReleases: old.IsInReleases}
+		r.choice = choice{Selection: old.selectionGiven(ofSet, isKnown)}
 	}
 	if !want.Equal(r.Selection) {
 		r.Trial = &want
 	}
-	r.Path = r.Selection.Path
 	return want
 }
 
@@ -66,10 +61,8 @@ func (r *record) setProgress(p progress) {
 	}
 	if trial != nil {
 		r.Selection = *trial
-		r.Path = trial.Path
 	}
 	r.IsFirst = false
-	r.IsInReleases = r.IsInReleases || p.Selects
 }
 
 // selection returns what the next commit of r deploys.

@@ -1,7 +1,6 @@
 package repositories
 
 import (
-	"encoding/json"
 	"strings"
 	"testing"
 
@@ -45,33 +44,26 @@ func (s *selectionStory) take(step string) {
 }
 
 func TestWhatTheNextCommitDeploys(t *testing.T) {
-	const onlyPath = `{"project":"shop","url":"u","path":"deploy","done":true}`
-	for _, tt := range []struct{ stored, steps, want string }{
-		{"", "apply path=api file=a.yml; fail", "api/a.yml"},
-		{"", "push file=a.yml; apply", "a.yml"},
-		{"", "push path=api; apply file=b.yml; fail", "api/b.yml"},
-		{"", "push file=a.yml; apply file=; succeed", ""},
-		{"", "apply file=a.yml; succeed; apply file=b.yml", "b.yml"},
-		{"", "apply file=a.yml; succeed; apply file=b.yml; apply profile=p", "b.yml with the profile p"},
-		{"", "apply file=a.yml; succeed; apply path=api file=b.yml; fail", "a.yml"},
-		{"", "apply file=a.yml; succeed; apply file=b.yml; succeed; fail; expire", "b.yml"},
-		{"", "apply file=a.yml; succeed; push file=b.yml", "b.yml"},
-		{"", "apply file=a.yml; succeed; push file=; apply", ""},
-		{onlyPath, "push", "deploy"},
-		{onlyPath, "push; apply", "deploy"},
-		{onlyPath, "push; apply path=web; fail", "deploy"},
-		{onlyPath, "push file=a.yml", "a.yml"},
-		{onlyPath, "succeed; push path=", ""},
+	for _, tt := range []struct{ steps, want string }{
+		{"apply path=api file=a.yml; fail", "api/a.yml"},
+		{"push file=a.yml; apply", "a.yml"},
+		{"push path=api; apply file=b.yml; fail", "api/b.yml"},
+		{"push file=a.yml; apply file=; succeed", ""},
+		{"apply file=a.yml; succeed; apply file=b.yml", "b.yml"},
+		{"apply file=a.yml; succeed; apply file=b.yml; apply profile=p", "b.yml with the profile p"},
+		{"apply file=a.yml; succeed; apply path=api file=b.yml; fail", "a.yml"},
+		{"apply file=a.yml; succeed; apply file=b.yml; succeed; fail; expire", "b.yml"},
+		{"apply file=a.yml; succeed; push file=b.yml", "b.yml"},
+		{"apply file=a.yml; succeed; push file=; apply", ""},
+		{"apply path=deploy; succeed; apply path=web; fail", "deploy"},
+		{"apply path=deploy; succeed; push path=", ""},
 	} {
 		var story selectionStory
-		if err := json.Unmarshal([]byte(tt.stored), &story.record); err != nil && tt.stored != "" {
-			t.Fatal(err)
-		}
 		for step := range strings.SplitSeq(tt.steps, ";") {
 			story.take(step)
 		}
 		if got := story.selectionGiven(story.ofSet, story.isKnown).String(); got != tt.want {
-			t.Errorf("%s %s: got %q, want %q", tt.stored, tt.steps, got, tt.want)
+			t.Errorf("%s: got %q, want %q", tt.steps, got, tt.want)
 		}
 	}
 }

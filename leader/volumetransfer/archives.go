@@ -48,8 +48,8 @@ func (b *Backups) archive(ctx context.Context, id string, p app.VolumeBackupPlan
 	return backup, err
 }
 
-// archiveAsPlanned carries out a plan that was stored without a passphrase. Backups must not stop with an upgrade,
-// only because nobody has set a passphrase yet.
+// archiveAsPlanned carries out a plan in a cluster that has no passphrase yet. Only an admin can choose one, and backups must not
+// stop until then.
 func (b *Backups) archiveAsPlanned(ctx context.Context, s *source) error {
 	if _, err := b.archive(ctx, s.volumeID, s.retention); err != nil {
 		return err

@@ -90,12 +90,12 @@ func (u usersAPI) RemoveUser(ctx context.Context, name string) error {
 
 func (u usersAPI) DryRunRemoveUser(name string) (api.RemovedUser, error) {
 	_, _, err := u.PlanChange(name, api.UserChange{})
-	return api.RemovedUser{Name: name, Work: u.affected(name, app.Account{})}, err
+	return api.RemovedUser{Name: name, Work: u.affected(name, app.Principal{})}, err
 }
 
 // affected returns all that a user would lose if their account became after.
-func (u usersAPI) affected(name string, after app.Account) []app.Work {
-	return append(u.l.owners.Affected(name, after), u.EndingTokens(name, after.Principal)...)
+func (u usersAPI) affected(name string, after app.Principal) []app.Work {
+	return append(u.l.owners.Affected(name, after), u.EndingTokens(name, after)...)
 }
 
 // noteWrongPassword is server.Config.OnWrongPassword.

@@ -28,7 +28,6 @@ func (l *leader) openForks() (err error) {
 		CheckUnused:   l.checkForkName,
 		Purge:         l.purgeFork,
 		CheckPreviews: l.checkPreviews,
-		Accounts:      l.directory.Accounts,
 		Routers:       l.publicRouters,
 		Operations:    l.operations,
 		ForgetLogs:    l.forgetLogs,

@@ -3,7 +3,6 @@ package brain
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"log/slog"
 	"net/http"
 	"path/filepath"
@@ -117,8 +116,8 @@ func (l *leader) serveAPI(ctx context.Context) error {
 			return err
 		}
 
-		if err := errors.Join(cf.GiveDomains(l.changeProject), cf.ApplyOldQuotas(l.changeProject)); err != nil {
-			log.Warn("can't give projects the domains and quotas of their spaces, will retry at the next start", "err", err)
+		if err := cf.GiveDomains(l.changeProject); err != nil {
+			log.Warn("can't give projects the domains of their spaces, will retry at the next start", "err", err)
 		}
 		if err := cf.ImportSources(ctx); err != nil {
 			log.Warn("can't move the source code of apps into the registry, will retry at the next start", "err", err)

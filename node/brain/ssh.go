@@ -154,7 +154,7 @@ func (l *leader) serveSSH(ctx context.Context) error {
 
 // openSSHSession is sshd.Config.Open.
 func (l *leader) openSSHSession(ctx, in context.Context, o sessions.Spec) (sessions.Conn, error) {
-	who := l.directory.Account(o.Actor).Principal
+	who := l.directory.Account(o.Actor)
 	return execAPI{l.broker, l}.Open(app.WithPrincipal(ctx, who), in, o)
 }
 

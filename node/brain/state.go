@@ -130,9 +130,6 @@ func (l *leader) openState() error {
 	if err != nil {
 		return err
 	}
-	if err := users.DateLogins(); err != nil {
-		l.log.Warn("can't note when logins were last used, so some won't end before the next start", "err", err)
-	}
 	if l.logins, err = server.OpenLogins(l.store); err != nil {
 		return err
 	}
