@@ -43,7 +43,7 @@ var HostAddress = netip.AddrFrom4([4]byte{169, 254, 1, 1})
 // An Attachment is the IP address and the host ports of an instance. Both stay the same for the life of the container.
 type Attachment struct {
 	GUID string `json:"guid"`
-	// App is the app, whose project decides where the container can connect; empty in old records.
+	// App is the app, whose project decides where the container can connect.
 	App   string            `json:"app,omitzero"`
 	IP    netip.Addr        `json:"ip"`
 	Ports []app.PortMapping `json:"ports"`

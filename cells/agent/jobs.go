@@ -91,19 +91,25 @@ func (in *instance) save(_ context.Context, s *lifecycle.State) error {
 	return in.agent.records.save(s.Record)
 }
 
-// errOutdated is why the container of an app is replaced after an upgrade. That of a task may finish, because it can't start again.
-var errOutdated = &causedError{errors.New("a version of Lattice before 0.4.0 has started the container"), "", lifecycle.FailureRecalled}
-
 // watch returns why the running container has to be stopped, or the error of ctx.
 func (in *instance) watch(ctx context.Context, s *lifecycle.State) error {
 	if s.IsTask() {
 		return firstError(ctx, s, in.enforceDiskQuota, in.watchVolumes, in.watchBuildRoom, in.watchForkRoom)
 	}
-	if in.agent.outdated[s.GUID] {
-		return errOutdated
-	}
 	return firstError(ctx, s, in.enforceDiskQuota, in.watchVolumes, in.watchFiles, in.watchNetwork, in.watchUntilServing, in.monitorHealth,
-		in.watchForkRoom)
+		in.watchForkRoom, in.watchOutdated)
+}
+
+// watchOutdated returns why an outdated container is replaced, or nil at once for any other. The next container would run, so a paused
+// one stays until a user resumes it. Tasks have no such watcher, because they can't start again.
+func (in *instance) watchOutdated(ctx context.Context, s *lifecycle.State) error {
+	if !in.agent.outdated[s.GUID] {
+		return nil
+	}
+	if _, err := in.await(ctx, func(now *lifecycle.State) bool { return !now.Container.Paused }); err != nil {
+		return err
+	}
+	return &causedError{errors.New("a version of Lattice before 0.4.0 has started the container"), "", lifecycle.FailureRecalled}
 }
 
 func (in *instance) waitForExit(ctx context.Context, s *lifecycle.State) error {
