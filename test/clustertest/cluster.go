@@ -101,7 +101,14 @@ func New(t testing.TB, flags ...string) *Cluster {
 // up`.
 func NewWithCell(t testing.TB, flags ...string) *Cluster {
 	t.Helper()
+	return NewWithCellOn(t, func(string) {}, flags...)
+}
+
+// NewWithCellOn is NewWithCell for a data directory that prepare makes first.
+func NewWithCellOn(t testing.TB, prepare func(dataDir string), flags ...string) *Cluster {
+	t.Helper()
 	c, fs := newCluster(t)
+	prepare(c.Brain.machine.dataDir())
 	config.AddUpFlags(fs)
 
 	cfg, err := config.Up(c.Brain.parse(fs, c.brainFlags(), cellFlags("local"), flags), "")

@@ -44,6 +44,15 @@ func Virtual(t *testing.T, test func(*testing.T)) {
 // called. The clock starts at the real time, which files carry, and only moves while all goroutines wait for channels,
 // timers or Net. So test must not keep real sockets or processes open, or call t.Run.
 func VirtualWithSeed(t *testing.T, seed uint64, test func(*testing.T)) {
+	virtual(t, seed, time.Now, test)
+}
+
+// VirtualAt is VirtualWithSeed with a clock that starts at a fixed time, for data whose logins and logs would expire otherwise.
+func VirtualAt(t *testing.T, start time.Time, test func(*testing.T)) {
+	virtual(t, 0, func() time.Time { return start }, test)
+}
+
+func virtual(t *testing.T, seed uint64, start func() time.Time, test func(*testing.T)) {
 	defer virtualSlots.take()()
 
 	var moved atomic.Bool
@@ -54,7 +63,7 @@ func VirtualWithSeed(t *testing.T, seed uint64, test func(*testing.T)) {
 		}
 	}()
 
-	now := time.Now()
+	now := start()
 	var skipped bool
 	synctest.Test(t, func(t *testing.T) {
 		defer func() { skipped = t.Skipped() }()

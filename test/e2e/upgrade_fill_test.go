@@ -134,6 +134,10 @@ func (c *usedCluster) fill() {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		c.t.Fatalf("fill.sh: %v\n%s", err, tail(out, 4000))
 	}
+
+	c.brain.script(c.files, `cp "$LATTICE_CLI_HOME/.lattice/config.json" .
+		ltc ca >apps-ca.crt
+		ssh-keyscan -t ed25519 -p 2222 `+c.brain.addr+` >known-hosts`)
 }
 
 // useCopyOfProgram keeps the path of the release's build, which is in somebody's home, out of the data.
@@ -154,25 +158,21 @@ const packTestData = `cd "$1"
 // TestWriteDataOfReleases writes the archives that test/clustertest opens. It leaves those alone that exist.
 func TestWriteDataOfReleases(t *testing.T) {
 	tier.Manual(t, "make release-data")
-	for _, r := range releases.All() {
-		t.Run(r.String(), func(t *testing.T) {
-			t.Parallel()
-			archive, err := filepath.Abs(r.Archive("../.."))
-			check(t, err)
-			if _, err := os.Stat(archive); err == nil {
-				t.Skipf("%s exists", archive)
-			}
+	forEachRelease(t, func(t *testing.T, r releases.Release) {
+		archive, err := filepath.Abs(r.Archive("../.."))
+		check(t, err)
+		if _, err := os.Stat(archive); err == nil {
+			t.Skipf("%s exists", archive)
+		}
 
-			c := newUsedCluster(t, r)
-			c.useCopyOfProgram()
-			node := c.brain.up()
-			c.fill()
-			node.stop()
-			c.brain.ltc("down")
+		c := newUsedCluster(t, r)
+		c.useCopyOfProgram()
+		node := c.brain.up()
+		c.fill()
+		node.stop()
+		c.brain.ltc("down")
 
-			c.brain.write("files/written-at", time.Now().UTC().Format(time.RFC3339))
-			c.run("cp", filepath.Join(c.brain.home(), ".lattice", "config.json"), c.files)
-			c.run("sh", "-ec", packTestData, "sh", c.dir, archive)
-		})
-	}
+		c.brain.write("files/written-at", time.Now().UTC().Format(time.RFC3339))
+		c.run("sh", "-ec", packTestData, "sh", c.dir, archive)
+	})
 }

@@ -176,14 +176,23 @@ func (h *Host) Client() (*client.Client, error) {
 		return nil, err
 	}
 
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	addr, err := h.Relay(strings.TrimPrefix(target.URL, "https://"))
 	if err != nil {
 		return nil, err
 	}
+	return client.New(client.Config{URL: "https://" + addr, Token: target.Token, CA: target.CA})
+}
+
+// Relay returns an address on this machine that leads to an address in the host's network, until the lab is closed.
+func (h *Host) Relay(to string) (string, error) {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return "", err
+	}
 
 	h.lab.Defer(ln.Close)
-	go h.relay(ln, strings.TrimPrefix(target.URL, "https://"))
-	return client.New(client.Config{URL: "https://" + ln.Addr().String(), Token: target.Token, CA: target.CA})
+	go h.relay(ln, to)
+	return ln.Addr().String(), nil
 }
 
 // relay forwards connections to an address in the host's network until ln is closed.

@@ -1,4 +1,5 @@
-// Package releases knows the past releases of Lattice, for the tests of upgrades.
+// Package releases knows the past releases of Lattice, for the tests of upgrades. testdata/fill.sh stores all that a release can, and
+// Cluster checks that it is there after an upgrade.
 package releases
 
 import "path/filepath"

@@ -1,6 +1,7 @@
 // box is the only program in the image of the upgrade tests. It's in C because the image is in each archive of test data three times.
 //
-//	box                  serves every file of the container on port 8080, and prints TEXT for a request of /say/TEXT
+//	box                  answers on port 8080, and prints TEXT for a request of /say/TEXT
+//	box cat FILE         prints FILE
 //	box say TEXT         prints TEXT
 //	box write FILE TEXT  writes TEXT to FILE
 #include <fcntl.h>
@@ -12,23 +13,12 @@
 #include <unistd.h>
 
 static void answer(int conn) {
-	char request[8192] = "", path[256], body[65536];
-	if (read(conn, request, sizeof request - 1) <= 0 || sscanf(request, "GET %255s", path) != 1)
+	char request[8192] = "", text[256];
+	if (read(conn, request, sizeof request - 1) <= 0)
 		return;
-
-	ssize_t size = 0;
-	if (strncmp(path, "/say/", 5) == 0) {
-		dprintf(1, "%s\n", path + 5);
-	} else if (strcmp(path, "/") != 0) {
-		int file = open(path, O_RDONLY);
-		size = read(file, body, sizeof body);
-		close(file);
-	}
-
-	dprintf(conn, "HTTP/1.1 %s\r\nConnection: close\r\nContent-Length: %zd\r\n\r\n", size < 0 ? "404 Not Found" : "200 OK",
-		size < 0 ? 0 : size);
-	if (size > 0)
-		write(conn, body, size);
+	if (sscanf(request, "GET /say/%255s", text) == 1)
+		dprintf(1, "%s\n", text);
+	dprintf(conn, "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 0\r\n\r\n");
 }
 
 static void stop(int signal) { _exit(0); }
@@ -52,6 +42,11 @@ static int serve(void) {
 }
 
 int main(int argc, char **argv) {
+	if (argc == 3 && strcmp(argv[1], "cat") == 0) {
+		char text[65536];
+		ssize_t size = read(open(argv[2], O_RDONLY), text, sizeof text);
+		return size < 0 || write(1, text, size) != size;
+	}
 	if (argc == 3 && strcmp(argv[1], "say") == 0)
 		return puts(argv[2]) < 0;
 	if (argc == 4 && strcmp(argv[1], "write") == 0) {

@@ -1,8 +1,8 @@
 #!/bin/sh
-# Stores as much as a release can, with that release's own ltc. test/releases/checks.go has what must be there afterwards.
+# Stores as much as a release can, with that release's own ltc. Package releases checks it after an upgrade.
 #
-# RELEASE is 0 for the first release, 1 for 0.1.0, and so on. SERVICES is the address of a machine with a registry that needs a
-# password, and with a receiver for logs and alerts. The current directory has box.tar, and gets what the users keep.
+# RELEASE is 0 for the first release, 1 for 0.1.0, and so on. BRAIN is this machine's address, and SERVICES that of one with a registry that
+# needs a password, and with a receiver for logs and alerts. The current directory has box.tar, and gets what the users keep.
 set -eux
 
 since() { [ "$RELEASE" -ge "$1" ]; }
@@ -69,13 +69,14 @@ apps() {
 	ltc log-drain add central "http://$SERVICES:8000/logs" --app web --header 'X-Key: drain-key'
 }
 
+# The port has an address that no machine of test/clustertest has, because a real socket would stop the virtual clock there.
 compose_file() {
 	cat <<-END
 		name: shop
 		services:
 		  front:
 		    image: cluster/box
-		    ports: ["8081:8080"]
+		    ports: ["$BRAIN:8081:8080"]
 		    environment: {COLOUR: $1}
 		    depends_on: [stock]
 		    restart: always
