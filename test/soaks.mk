@@ -91,7 +91,7 @@ etcd-soak: ## three members of etcd under random faults, with slow disks, and wi
 	ETCD_SOAK=$(MINUTES)m $(GO) test -count=1 -timeout 0 -parallel 1 -run '^Test(Histories|NoElection)' -v ./store/etcd
 
 .PHONY: three-machines-test
-three-machines-test: test-long-deps build build/e2e.test ## three brains under load: power cuts, partitions, full disks, restarts, an upgrade, shrinking
+three-machines-test: test-long-deps build build/e2e.test ## three brains under load: power cuts, partitions, full disks, restarts, shrinking
 	$(E2E) -test.parallel 2 -test.v -test.run '^TestThreeMachines'
 
 .PHONY: release-data

@@ -53,6 +53,19 @@ type host struct {
 	procs          []*proc
 }
 
+// testedBinary returns the absolute path of the program under test.
+func testedBinary(t *testing.T) string {
+	t.Helper()
+	bin, err := filepath.Abs(cmp.Or(os.Getenv("LATTICE_E2E_BINARY"), binary))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(bin); err != nil {
+		t.Skipf("%v: run `make build` first", err)
+	}
+	return bin
+}
+
 // newLab makes a lab with the named hosts.
 func newLab(t *testing.T, names ...string) *lab {
 	t.Helper()
@@ -62,14 +75,7 @@ func newLab(t *testing.T, names ...string) *lab {
 	needs.Root(t)
 	needs.Programs(t, "ip", "nft", "curl")
 
-	bin, err := filepath.Abs(cmp.Or(os.Getenv("LATTICE_E2E_BINARY"), binary))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := os.Stat(bin); err != nil {
-		t.Skipf("%v: run `make build` first", err)
-	}
-
+	bin := testedBinary(t)
 	network, err := testlab.New()
 	if err != nil {
 		t.Fatal(err)

@@ -4,12 +4,10 @@ import (
 	"fmt"
 	"maps"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"lattice/app"
 	"lattice/test/tier"
 )
 
@@ -131,16 +129,11 @@ func TestThreeMachinesWithAFullDisk(t *testing.T) {
 	}
 }
 
-// An upgrade is a restart with another program. TestDocsOnThreeMachines does it with systemd.
+// Lattice restarts on each machine under load. No request may fail, and no container may be replaced.
 func TestThreeMachinesRestartOneByOne(t *testing.T) {
 	tier.Manual(t, "make three-machines-test")
 	t.Parallel()
-	newTrio(t).grow().restartOneByOne()
-}
-
-// restartOneByOne restarts Lattice on each machine under load. No request may fail, and no container may be replaced.
-func (c *trio) restartOneByOne() {
-	t := c.t
+	c := newTrio(t).grow()
 	before := guids(c.machines[0].status("web"))
 
 	c.handingOver("restarts", func() {
@@ -156,35 +149,6 @@ func (c *trio) restartOneByOne() {
 
 	if after := guids(c.machines[0].status("web")); !maps.Equal(before, after) {
 		t.Errorf("containers before: %v, after: %v", before, after)
-	}
-}
-
-// TestThreeMachinesUpgradeOneByOne upgrades from the previous version while a client sends requests and makes changes.
-func TestThreeMachinesUpgradeOneByOne(t *testing.T) {
-	tier.Manual(t, "make three-machines-test")
-	t.Parallel()
-	current, err := filepath.Abs(binary)
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	c := newTrioOf(t, olderBinary(t)).grow()
-	first := c.machines[0]
-	first.ltc("create", "notes", "lattice/hello", "-u", "root", "-v", "data:/data")
-	first.ltc("cp", first.write("note", "written before the upgrade"), "notes:/data/note")
-
-	c.binary = current
-	c.restartOneByOne()
-	for _, cell := range query[[]app.Cell](first, "/cells") {
-		if !strings.Contains(first.ltc("--version"), cell.Version) {
-			t.Errorf("%s still has version %s", cell.ID, cell.Version)
-		}
-	}
-
-	c.undisturbed("an update after the upgrade", func() { first.ltc("update", "web", "-e", "UPGRADED=1") })
-	first.ltc("restart", "notes")
-	if !strings.Contains(first.ltc("cp", "notes:/data/note", "-"), "written before the upgrade") {
-		t.Error("the volume has lost its file")
 	}
 }
 
