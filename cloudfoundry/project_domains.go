@@ -10,8 +10,8 @@ import (
 // A ProjectChanger changes the settings of a project with an admin's rights.
 type ProjectChanger func(project string, change api.ProjectChange) error
 
-// GiveDomains gives each space's project the domains that the space has in Cloud Foundry's API. They include the cluster's domain, which may
-// have changed since the last start. Call GiveDomains before the server gets requests.
+// GiveDomains gives each space's project the domains that the space has in Cloud Foundry's API. They include the cluster's domain, which
+// may have changed since the last start. Call GiveDomains before the server gets requests.
 func (s *Server) GiveDomains(change ProjectChanger) error {
 	return s.giveDomains(s.spaces.all(), change)
 }

@@ -78,7 +78,6 @@ var recordRules = map[string]recordRule{
 	"records/org":            ofCluster,
 	"records/quota":          ofCluster,
 	"records/security-group": ofCluster,
-	"records/upgrade":        ofCluster,
 	"registries":             ofCluster,
 	"settings":               ofCluster,
 	"ssh-host":               ofCluster,

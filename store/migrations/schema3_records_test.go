@@ -202,7 +202,11 @@ func TestARepositoryKeepsDeployingItsPath(t *testing.T) {
 			},
 		},
 		"after a push": {
-			recordRows{"repositories/shop": stored, "deploys/1": release(1, "git", "succeeded", ""), "deploys/2": release(2, "push", "succeeded", "")},
+			recordRows{
+				"repositories/shop": stored,
+				"deploys/1":         release(1, "git", "succeeded", ""),
+				"deploys/2":         release(2, "push", "succeeded", ""),
+			},
 			recordRows{"repositories/shop": first},
 		},
 	})
@@ -242,7 +246,8 @@ func TestComposeServicesGetTags(t *testing.T) {
 		return fmt.Sprintf(`{"name":%q,"image":%q,"digest":%q,"applied_from":"host:/shop"%s}`, name, image, digest, more)
 	}
 	tagged := func(name, repo, digest string) recordRows {
-		return recordRows{"project-image-tags/shop " + name: fmt.Sprintf(`{"project":"shop","name":%q,"repo":%q,"digest":%q}`, name, repo, digest)}
+		tag := fmt.Sprintf(`{"project":"shop","name":%q,"repo":%q,"digest":%q}`, name, repo, digest)
+		return recordRows{"project-image-tags/shop " + name: tag}
 	}
 	withImage := func(image string) recordRows { return recordRows{"apps/db.shop": service("db.shop", image, "d", "")} }
 	alreadyTagged := withImage("postgres")
