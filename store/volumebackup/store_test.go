@@ -123,7 +123,7 @@ func TestLifeOfARepository(t *testing.T) {
 	}
 
 	// Nothing is written to a location that has lost its repositories, not even for a new project or after a check.
-	must(0, os.RemoveAll(dir))(t)
+	must(0, errors.Join(os.RemoveAll(dir), os.Remove(filepath.Join(s.Location(), formatFile))))(t)
 	for _, project := range []string{"shop", "bank"} {
 		_ = s.Check(ctx, project)
 		if _, err := s.Append(ctx, project, 1, true); !errors.Is(err, errMissing) || len(must(s.files().list(ctx, "", true))(t)) > 0 {
