@@ -70,5 +70,8 @@ func toSchema3(d *Data) error {
 	if err := importBrainFiles(d); err != nil {
 		return err
 	}
+
+	convertRecords(d)
+	convertCompose(d)
 	return nil
 }

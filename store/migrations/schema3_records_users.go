@@ -118,10 +118,7 @@ func identifyFollowOwners(d *Data, users usersBeforeIDs) {
 			continue
 		}
 
-		var row any
-		decoder := json.NewDecoder(bytes.NewReader(data))
-		decoder.UseNumber()
-		if decoder.Decode(&row) == nil && users.identifyFollowsIn(row) {
+		if row := parseValue(data); users.identifyFollowsIn(row) {
 			kind, name, _ := strings.Cut(key, "/")
 			d.Put(kind, name, row)
 		}
