@@ -7735,9 +7735,6 @@ components:
         sleep_mode:
           description: freeze, stop or never; defaults to the project's mode, or else freeze.
           $ref: '#/components/schemas/SleepMode'
-        sleep_in_file:
-          description: '`sleep_in_file` means that the sleep settings came from a file. It is only read for an app without `App.declared`.'
-          type: boolean
         pre_snapshot:
           description: '`pre_snapshot` lists the hooks that run in order in each running container before a snapshot or a backup of its data, so that the app can write out what it only has in memory. They don''t run for the copies on other cells.'
           type: array
@@ -9371,13 +9368,10 @@ components:
           description: the directory on the volume's cell.
           type: string
         to_volume:
-          description: 'false: an earlier version has begun to copy the volume into the directory.'
+          description: set in every conversion.
           type: boolean
         writer:
           description: 'an app or task that may have written to the source since; empty: none.'
-          type: string
-        name:
-          description: '`name` is only set without `to_volume`. It is as in DirectoryUse, such as ./data, and empty for a directory of the host.'
           type: string
     CopyStatus:
       description: A CopyStatus is the state of a copy of a volume.
@@ -9844,9 +9838,6 @@ components:
         sleep_mode:
           description: freeze, stop or never; defaults to the project's mode, or else freeze.
           $ref: '#/components/schemas/SleepMode'
-        sleep_in_file:
-          description: '`sleep_in_file` means that the sleep settings came from a file. It is only read for an app without `App.declared`.'
-          type: boolean
         pre_snapshot:
           description: '`pre_snapshot` lists the hooks that run in order in each running container before a snapshot or a backup of its data, so that the app can write out what it only has in memory. They don''t run for the copies on other cells.'
           type: array
@@ -9923,9 +9914,6 @@ components:
           description: '`variables` lists the names in `env` that came with a Dockerfile or with source for buildpacks, sorted.'
           type: array
           items: {type: string}
-        estimated:
-          description: '`estimated` is set if the last deploy left no record, so that this one may include settings made by hand.'
-          type: boolean
         edition:
           description: '`edition` is a random text that changes when a deploy of files changes the Spec, apart from its image. A change of the project''s variables keeps it, and a rollback restores it. It is empty at first.'
           type: string
@@ -10162,9 +10150,6 @@ components:
           type: string
         moved_from:
           description: '`moved_from` is the `App.applied_from` of the deploy that moved a mounted file into the volume, or empty for other copies.'
-          type: string
-        former_volume:
-          description: '`former_volume` is the Source of the shared volume whose data an earlier version has moved into the directory, or empty.'
           type: string
     DiskFault:
       description: A DiskFault says that a cell can't write to the disk with its volumes. The zero value means that no fault is known.
@@ -10654,9 +10639,6 @@ components:
         owner:
           description: identifies `by`; set by the brain.
           $ref: '#/components/schemas/Owner'
-        in_file:
-          description: '`in_file` means that the settings came from a file. It is only read for an app without `App.declared`.'
-          type: boolean
     FollowStatus:
       description: A FollowStatus is the brain's record of new versions of an app's image.
       type: object
@@ -12182,9 +12164,6 @@ components:
         sleep_mode:
           description: freeze, stop or never; defaults to the project's mode, or else freeze.
           $ref: '#/components/schemas/SleepMode'
-        sleep_in_file:
-          description: '`sleep_in_file` means that the sleep settings came from a file. It is only read for an app without `App.declared`.'
-          type: boolean
         pre_snapshot:
           description: '`pre_snapshot` lists the hooks that run in order in each running container before a snapshot or a backup of its data, so that the app can write out what it only has in memory. They don''t run for the copies on other cells.'
           type: array

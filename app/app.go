@@ -186,8 +186,6 @@ type Scale struct {
 	// to never.
 	SleepAfter Duration  `json:"sleep_after,omitzero"`
 	SleepMode  SleepMode `json:"sleep_mode,omitempty"` // freeze, stop or never; defaults to the project's mode, or else freeze
-	// SleepInFile means that the sleep settings came from a file. It is only read for an app without App.Declared.
-	SleepInFile bool `json:"sleep_in_file,omitempty"`
 
 	// PreSnapshot lists the hooks that run in order in each running container before a snapshot or a backup of its data, so
 	// that the app can write out what it only has in memory. They don't run for the copies on other cells.

@@ -204,11 +204,8 @@ func ConversionAdvice(program, project string) string {
 // Converting records that a helper task has begun to copy a directory into a volume. The zero value means that none has.
 type Converting struct {
 	Path     string `json:"path"`                // the directory on the volume's cell
-	ToVolume bool   `json:"to_volume,omitempty"` // false: an earlier version has begun to copy the volume into the directory
+	ToVolume bool   `json:"to_volume,omitempty"` // set in every conversion
 	Writer   string `json:"writer,omitempty"`    // an app or task that may have written to the source since; empty: none
-
-	// Name is only set without ToVolume. It is as in DirectoryUse, such as ./data, and empty for a directory of the host.
-	Name string `json:"name,omitempty"`
 }
 
 // WrittenByRestore is the Converting.Writer of a volume that was restored during its conversion.
@@ -217,40 +214,32 @@ const WrittenByRestore = "a restore"
 // IsHelper reports whether a is the workload of a task that runs HelperProgram.
 func (a *App) IsHelper() bool { return slices.Index(a.Command, HelperProgram) == 0 }
 
-// Converts returns the volume that a helper task copies to or from, and the record for it. ok is false for other tasks.
+// Converts returns the volume that a helper task copies a directory to, and the record for it. ok is false for other tasks.
 func (t *Task) Converts() (key VolumeKey, c Converting, ok bool) {
 	if !t.App.IsHelper() || len(t.App.Volumes) != 2 {
 		return key, c, false
 	}
 
 	directory, volume := t.App.Volumes[0], t.App.Volumes[1]
-	if directory.IsNamed() {
-		directory, volume = volume, directory
-	}
-	c = Converting{Path: directory.Source, ToVolume: directory.ReadOnly}
+	c = Converting{Path: directory.Source, ToVolume: true}
 	return volume.Key(t.Name, 0), c, directory.IsHostPath() && volume.IsNamed()
 }
 
-// IsConverting reports whether v's conversion has begun and isn't complete. It's complete when an app has the new volume, or when
-// the old one is removed.
+// IsConverting reports whether v's conversion has begun and isn't complete. It's complete when an app has the volume.
 func (v StoredVolume) IsConverting() bool {
-	isAdopted := v.Converting.ToVolume && v.Directory
-	return v.Converting.Path != "" && !isAdopted && !v.Removing
+	return v.Converting.Path != "" && !v.Directory && !v.Removing
 }
-
-// IsMovingToDirectory reports whether an earlier version has left a copy of v's data into a directory unfinished.
-func (v StoredVolume) IsMovingToDirectory() bool { return v.IsConverting() && !v.Converting.ToVolume }
 
 // HasRestoredData reports whether a restore has replaced the copy that v was getting from a directory. Unlike that copy, the
 // restored data may exist nowhere else.
 func (v StoredVolume) HasRestoredData() bool {
-	return v.Converting.ToVolume && v.Converting.Writer == WrittenByRestore
+	return v.Converting.Writer == WrittenByRestore
 }
 
 // SourceIsWrittenBy reports whether the app or task a can write to the directory that v's conversion copies. Other projects don't
 // count, because they may have the same path on another machine.
 func (v StoredVolume) SourceIsWrittenBy(a *App) bool {
-	return v.Converting.ToVolume && slices.ContainsFunc(a.WrittenData(0), func(d Data) bool {
+	return v.Converting.Path != "" && slices.ContainsFunc(a.WrittenData(0), func(d Data) bool {
 		isOwnProject := v.Is(Volume{Source: v.Name, Shared: true}.Key(a.Name, 0))
 		isWholeMachine := d.Path == "/" // such a service monitors the machine, and isn't stopped
 		return isOwnProject && !isWholeMachine && d.Overlaps(Data{Kind: DataHostPath, Path: v.Converting.Path})

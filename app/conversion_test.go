@@ -105,7 +105,7 @@ func TestWhoDisturbsAConversion(t *testing.T) {
 	} {
 		helper := app.Task{Name: "switch.shop"}
 		helper.App.Command = []string{app.HelperProgram}
-		helper.App.Volumes = []app.Volume{volume, {Source: "/srv/db", ReadOnly: true}}
+		helper.App.Volumes = []app.Volume{{Source: "/srv/db", ReadOnly: true}, volume}
 		key, converting, ok := helper.Converts()
 		v := app.StoredVolume{VolumeKey: key, Converting: converting}
 		if !ok || !v.IsConverting() {
@@ -119,46 +119,15 @@ func TestWhoDisturbsAConversion(t *testing.T) {
 	}
 }
 
-func TestMovedVolumeIsNotCreatedAgain(t *testing.T) {
+func TestNoRollbackToARemovedCopy(t *testing.T) {
 	copied := app.App{Name: "db.shop"}
 	copied.AppliedFrom = "laptop:/shop"
 	copied.Volumes = []app.Volume{{Source: "data", Shared: true, Path: "/data", CopyOf: "./data"}}
 	before := copied.DirectoryUses()
-	moved := append(slices.Clip(before), app.DirectoryUse{Name: "./data", Cell: "a", Dir: "/shop", FormerVolume: "data"})
+	moved := append(slices.Clip(before), app.DirectoryUse{Name: "./data", Cell: "a", Dir: "/shop"})
 
 	isRemoved := func(app.VolumeKey) bool { return false }
-	isRestored := func(app.VolumeKey) bool { return true }
 	if app.CheckEarlierCopies(&copied, moved, isRemoved) == nil || app.CheckEarlierCopies(&copied, before, isRemoved) != nil {
 		t.Error("a rollback to the copy must be refused after the move, and only then")
-	}
-	if err := app.CheckMoves(&copied, moved, map[string]app.App{copied.Name: copied}, isRestored); err != nil {
-		t.Errorf("after a restore: %v", err)
-	}
-
-	started := copied
-	started.Instances = 1
-	if got := app.RecordDirectories(moved, &copied, &started); !slices.Equal(got, before) {
-		t.Errorf("after a start on the restored volume: got %+v, want %+v", got, before)
-	}
-
-	named := app.App{Name: "db.shop"}
-	named.Volumes = []app.Volume{{Source: "data", Shared: true, Path: "/data"}}
-	for name, c := range map[string]struct {
-		a, stored app.App
-		records   []app.DirectoryUse
-		refused   bool
-	}{
-		"before the move":       {copied, copied, before, false},
-		"after the move":        {copied, copied, moved, true},
-		"a task of the service": {named, copied, moved, true},
-		"stopped once more":     {copied, copied, app.RecordDirectories(moved, &copied, &copied), true},
-		"without the volume":    {app.App{Name: "db.shop"}, copied, moved, false},
-		"a named volume, later": {named, named, moved, false},
-		"copied again, later":   {copied, copied, app.RecordDirectories(moved, &app.App{}, &copied), false},
-	} {
-		err := app.CheckMoves(&c.a, c.records, map[string]app.App{c.stored.Name: c.stored}, isRemoved)
-		if (err != nil) != c.refused {
-			t.Errorf("%s: got %v", name, err)
-		}
 	}
 }

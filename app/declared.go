@@ -13,9 +13,6 @@ type Declared struct {
 	// Variables lists the names in Env that came with a Dockerfile or with source for buildpacks, sorted.
 	Variables []string `json:"variables,omitempty"`
 
-	// Estimated is set if the last deploy left no record, so that this one may include settings made by hand.
-	Estimated bool `json:"estimated,omitempty"`
-
 	// Edition is a random text that changes when a deploy of files changes the Spec, apart from its image. A change of the
 	// project's variables keeps it, and a rollback restores it. It is empty at first.
 	Edition string `json:"edition,omitempty"`
@@ -26,7 +23,6 @@ func Declare(a App) *Declared {
 	a = a.WithDefaults()
 	d := &Declared{Spec: a.Spec.WithResolved(Spec{}), Scale: a.Scale, Routing: a.Routing, Follow: a.Follow.Settings()}
 	d.Follow.HostAccess = false
-	d.SleepInFile = false
 	return d
 }
 
@@ -49,19 +45,20 @@ func (a App) Blank() App {
 	return blank.WithDefaults()
 }
 
-// LastDeclared returns a.Declared, or an estimate if a has no record. An app that no file has described was made by hand.
-// A deploy without a record replaced nearly all settings, so they count as the file's, except for routes, passwords
-// and the settings that it kept.
+// IsFromFile reports whether a file is known to describe a.
+func (a App) IsFromFile() bool { return a.ApplySet != "" || a.IsFromCompose() }
+
+// LastDeclared returns a.Declared, or an estimate if a has no record, as when a client of the API has sent none. An app that no file
+// has described was made by hand. Otherwise its settings count as the file's, except for those that people usually add by hand.
 func (a App) LastDeclared() Declared {
 	switch {
 	case a.Declared != nil:
 		return *a.Declared
-	case a.ApplySet == "" && a.AppliedFrom == "" && !a.Compose && !a.SleepInFile && !a.Follow.InFile:
+	case !a.IsFromFile():
 		return *Declare(a.Blank())
 	}
 
 	d := Declare(a)
-	d.Estimated = true
 	d.NoRoutes = a.NoRoutes || (a.Compose && len(a.Routes) > 0 && len(a.PortRoutes) == 0)
 	d.Routes = a.loopbackRoutes()
 	d.Access.BasicAuth = nil
@@ -69,15 +66,25 @@ func (a App) LastDeclared() Declared {
 	if a.Compose {
 		d.Services = nil
 	}
-	if !a.SleepInFile {
-		d.SleepAfter = 0
-		d.SleepMode = ""
-		d.SleepPaths = nil
-	}
-	if !a.Follow.InFile {
-		d.Follow = Follow{}
-	}
+	d.SleepAfter = 0
+	d.SleepMode = ""
+	d.SleepPaths = nil
+	d.Follow = Follow{}
 	return *d
+}
+
+// WithRecoveredRecord returns a with a record, if a file describes it and the record was lost with the store. Nobody can tell which
+// variables and which memory limit the file had, so they count as set by hand, and the next deploy keeps them. Other settings could
+// give access that the file has just taken away, so they remain the file's.
+func (a App) WithRecoveredRecord() App {
+	if a.Declared != nil || !a.IsFromFile() {
+		return a
+	}
+
+	a.Declared = new(a.LastDeclared())
+	a.Declared.Env = nil
+	a.Declared.MemoryMB = 0
+	return a
 }
 
 // loopbackRoutes returns the routes of a that its Compose file implies by publishing ports at loopback only.
@@ -99,7 +106,6 @@ func (a App) AsDeclared() App {
 	declared := a
 	declared.Spec = d.Spec.WithResolved(a.Spec)
 	declared.Scale = d.Scale
-	declared.SleepInFile = a.SleepInFile
 	declared.Routing = d.Routing
 	declared.PortRoutes = WithAssignedPorts(d.PortRoutes, a.PortRoutes)
 	d.Follow.HostAccess = a.Follow.HostAccess && d.Follow.IsOn() // no source can grant it
@@ -148,7 +154,6 @@ func (a App) DeclaredAt(earlier App) *Declared {
 	d := *a.Declared
 	d.Spec = then.Spec
 	d.Variables = then.Variables
-	d.Estimated = then.Estimated
 	d.Edition = then.Edition
 	return &d
 }

@@ -28,9 +28,6 @@ type DirectoryUse struct {
 	// MovedFrom is the App.AppliedFrom of the deploy that moved a mounted file into the volume, or empty for other
 	// copies.
 	MovedFrom string `json:"moved_from,omitempty"`
-
-	// FormerVolume is the Source of the shared volume whose data an earlier version has moved into the directory, or empty.
-	FormerVolume string `json:"former_volume,omitempty"`
 }
 
 // SingleFileDir is the directory that holds the file when a volume is a copy of a single file.
@@ -108,11 +105,10 @@ func RecordDirectories(records []DirectoryUse, before, after *App) []DirectoryUs
 		if !slices.Contains(has, old) {
 			i := slices.IndexFunc(has, func(u DirectoryUse) bool { return !slices.Contains(had, u) && u.replaces(old) })
 			movesFile := i >= 0 && has[i].File && old.IsMounted() && !has[i].IsMounted()
-			returnsToVolume := after.DesiredInstances() > 0 && slices.ContainsFunc(has, old.WasMovedFrom)
 			switch {
 			case movesFile:
 				old = DirectoryUse{Name: old.Name, File: true, Set: old.Set, Volume: has[i].Volume, MovedFrom: after.AppliedFrom}
-			case i >= 0, returnsToVolume:
+			case i >= 0:
 				continue
 			case old.App == after.Name:
 				old.App = ""
@@ -134,33 +130,11 @@ func RecordDirectories(records []DirectoryUse, before, after *App) []DirectoryUs
 	return result[max(0, len(result)-maxDirectoryUses):]
 }
 
-// CheckMoves returns an ErrInvalid if the app or task a mounts a volume whose data an earlier version has moved into a directory,
-// while one of the stored apps is still waiting to get that directory. The volume would be created again, without the data.
-// records are the project's. A volume that exists has been restored, and may be used.
-func CheckMoves(a *App, records []DirectoryUse, stored map[string]App, exists func(VolumeKey) bool) error {
-	for _, r := range records {
-		key := Volume{Source: r.FormerVolume, Shared: true}.Key(a.Name, 0)
-		isFormer := func(v Volume) bool { return v.Shared && v.Key(a.Name, 0) == key }
-		if r.FormerVolume == "" || !slices.ContainsFunc(a.Volumes, isFormer) || exists(key) {
-			continue
-		}
-
-		for name, other := range stored {
-			if ProjectOf(name) == ProjectOf(a.Name) && slices.ContainsFunc(other.DirectoryUses(), r.WasMovedFrom) {
-				return Invalid("%s would start without its data, which has been moved from the volume %s to %s on cell %s: "+
-					"to finish the move, run 'ltc compose --project %s up -d --directories mount' in %s on that machine",
-					a.Name, key, r.HostPath(), r.Cell, key.Project, r.Dir)
-			}
-		}
-	}
-	return nil
-}
-
 // CheckEarlierCopies returns an ErrInvalid if a, an earlier version of an app, would get a new copy of a directory that has been
 // mounted since. records are the project's.
 func CheckEarlierCopies(a *App, records []DirectoryUse, exists func(VolumeKey) bool) error {
 	for _, u := range a.DirectoryUses() {
-		i := slices.IndexFunc(records, func(r DirectoryUse) bool { return r.IsMounted() && (u.replaces(r) || r.WasMovedFrom(u)) })
+		i := slices.IndexFunc(records, func(r DirectoryUse) bool { return r.IsMounted() && u.replaces(r) })
 		if i >= 0 && !u.IsMounted() && !exists(u.Mount().Key(a.Name, 0)) {
 			r := records[i]
 			return Invalid("%s would start without its data, which is in %s on cell %s now: go back to a version that mounts it, "+
@@ -168,11 +142,6 @@ func CheckEarlierCopies(a *App, records []DirectoryUse, exists func(VolumeKey) b
 		}
 	}
 	return nil
-}
-
-// WasMovedFrom reports whether u's directory has got its data from old's volume.
-func (u DirectoryUse) WasMovedFrom(old DirectoryUse) bool {
-	return u.FormerVolume != "" && u.FormerVolume == old.Volume
 }
 
 // replaces reports whether the data is no longer where old says, once a service begins to use u. The record of a volume stays when

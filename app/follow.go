@@ -49,8 +49,6 @@ type Follow struct {
 	By    string    `json:"by,omitempty"`
 	Since time.Time `json:"since,omitzero"` // when By set the updates up; set by the brain
 	Owner Owner     `json:"owner,omitzero"` // identifies By; set by the brain
-	// InFile means that the settings came from a file. It is only read for an app without App.Declared.
-	InFile bool `json:"in_file,omitempty"`
 }
 
 // A FollowStatus is the brain's record of new versions of an app's image.
@@ -89,10 +87,7 @@ func (f Follow) IsOn() bool { return f.Tags != "" && f.Tags != FollowOff }
 func (f Follow) HasPattern() bool { return f.IsOn() && f.Tags != FollowTag }
 
 // Settings returns f without the fields that Lattice sets itself.
-func (f Follow) Settings() Follow {
-	f.InFile = false
-	return f.OwnedLike(Follow{})
-}
+func (f Follow) Settings() Follow { return f.OwnedLike(Follow{}) }
 
 // SetBy returns the value to store when who replaces before with f.
 func (f Follow) SetBy(who Principal, before Follow, now time.Time) Follow {

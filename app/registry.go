@@ -147,7 +147,7 @@ type ImageTag struct {
 	Built  bool      `json:"built,omitempty"`  // the image was built by this project
 }
 
-// IsFromCompose reports whether a is a Compose service, including services deployed before Spec.Compose existed.
+// IsFromCompose reports whether a Compose file describes a, even if it runs as a plain app.
 func (a *App) IsFromCompose() bool { return a.Compose || a.AppliedFrom != "" }
 
 // ComposeImage returns the name by which Docker Compose knows the image of a service.

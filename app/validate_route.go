@@ -25,7 +25,7 @@ const (
 // Limits for the bcrypt cost of routes' passwords. Each step doubles the time of a check.
 const (
 	MaxPasswordCost        = 12 // of new hashes
-	MaxCheckedPasswordCost = 17 // of hashes that an earlier version accepted; also the maximum of htpasswd
+	MaxCheckedPasswordCost = 17 // of hashes that a route already has; the maximum of htpasswd
 )
 
 // otherHash matches the hashes besides bcrypt that htpasswd files have, and that take a fixed time to check: MD5 as in

@@ -74,8 +74,6 @@ type State struct {
 	Images map[api.TagName]app.ImageTag // the tags for the names in the files; apps without a tag keep their last build
 
 	ChangedSecrets map[string][]string // the secrets whose content differs from the files, with the apps using each
-
-	LastFromSource map[string]app.App // by name, for the apps whose record is estimated; see merge.LastFromSource
 }
 
 // Project returns the named project, with default settings if it doesn't exist yet.

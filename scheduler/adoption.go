@@ -222,6 +222,7 @@ func mergeStrays(stored app.App, revisions []app.Revision, strays []wire.Assignm
 			m.app.Stopped = m.app.Stopped && as.App.Stopped && as.App.Compose
 		}
 	}
+	m.app = m.app.WithRecoveredRecord()
 	return m
 }
 

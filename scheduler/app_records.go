@@ -29,7 +29,7 @@ func (s *Scheduler) withAppsRecorded(c app.StoreChange) app.StoreChange {
 		}
 	}
 
-	// The directories of a removed app are recorded, too, because it may have no records yet.
+	// The directories of a removed app are recorded, too, because newer records may have pushed its own out.
 	for _, name := range c.DeleteApps {
 		a := s.apps[name]
 		record(a, a, func(p app.Project) app.Project { return p.AfterRemovalOf(a, s.volumes.HasKey) })

@@ -22,27 +22,16 @@ func (s *Scheduler) checkConversions(a *app.App) error {
 	before := s.apps[a.Name]
 	starts := before.DesiredInstances() == 0 && a.DesiredInstances() > 0
 	getsFirstContainers := before.PlacedInstances() == 0 && a.PlacedInstances() > 0
+	getsOtherContainers := a.Revision != before.Revision || a.PlacedInstances() > before.PlacedInstances()
 	switch {
 	case before.Name == "" && a.Stopped && a.PlacedInstances() == 0: // a fork that comes back has its apps before it has its data
 		return nil
 	case starts || getsFirstContainers || !slices.Equal(before.Volumes, a.Volumes):
-		return s.checkDataIsCurrent(a)
-	case a.Revision != before.Revision || a.PlacedInstances() > before.PlacedInstances(): // even stopped containers get their volumes
-		return s.checkMoves(a)
+		return s.volumes.CheckConversions(a)
+	case getsOtherContainers && a.PlacedInstances() > 0: // even stopped containers get their volumes
+		return s.volumes.CheckConvertedVolumes(a)
 	}
 	return nil
-}
-
-func (s *Scheduler) checkMoves(a *app.App) error {
-	return app.CheckMoves(a, s.project(app.ProjectOf(a.Name)).Directories, s.apps, s.volumes.HasKey)
-}
-
-// checkDataIsCurrent checks the mounts of an app or task for checkConversions. The caller holds s.mu.
-func (s *Scheduler) checkDataIsCurrent(a *app.App) error {
-	if err := s.checkMoves(a); err != nil {
-		return err
-	}
-	return s.volumes.CheckConversions(a)
 }
 
 // checkTaskConversions is checkConversions for a task. The caller holds s.mu.
@@ -51,7 +40,7 @@ func (s *Scheduler) checkTaskConversions(t app.Task) error {
 		return s.volumes.CheckHelper(&t)
 	}
 	t.App.Name = t.Name
-	return s.checkDataIsCurrent(&t.App)
+	return s.volumes.CheckConversions(&t.App)
 }
 
 // withConverting adds to c the conversions that its helper tasks begin, and the writers that it lets run on the source of a
@@ -92,7 +81,7 @@ func (s *Scheduler) withConverting(c app.StoreChange) app.StoreChange {
 // its volume doesn't exist by then, when the volume is created.
 func (s *Scheduler) beginConverting(puts []app.StoredVolume, t *app.Task) []app.StoredVolume {
 	key, converting, ok := t.Converts()
-	if !ok || !converting.ToVolume || t.State == app.Completed {
+	if !ok || t.State == app.Completed {
 		return puts
 	}
 

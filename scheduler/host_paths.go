@@ -58,7 +58,7 @@ func (r *pathRecorder) add(a *app.App, index int, cell string, isTask bool) {
 }
 
 // updateHostPaths stores which paths the cells now declare shared, and adds the missing records of placements that were
-// adopted or stored without them. The caller holds s.writeMu.
+// adopted. The caller holds s.writeMu.
 func (s *Scheduler) updateHostPaths() error {
 	var c app.StoreChange
 	r := pathRecorder{scheduler: s}

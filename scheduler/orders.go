@@ -14,8 +14,8 @@ import (
 func (s *Scheduler) Order(ctx context.Context, name string, o app.Order) (app.App, error) {
 	return s.changeApp(name, func(before app.App) (app.App, app.StoreChange, error) {
 		if !before.Compose {
-			return before, app.StoreChange{}, app.Invalid("can't %s %s: it isn't a Compose service, or was deployed by an earlier version: "+
-				"run 'ltc compose up -d' first", o.Action, name)
+			return before, app.StoreChange{}, app.Invalid("can't %s %s: it isn't a Compose service: "+
+				"if a Compose file describes it, run 'ltc compose up -d' first", o.Action, name)
 		}
 
 		a := before.WithOrder(o, time.Now())
@@ -45,8 +45,8 @@ func (s *Scheduler) Order(ctx context.Context, name string, o app.Order) (app.Ap
 	})
 }
 
-// withoutOldContainers returns the change that carries out a non-starting order for containers that an earlier version
-// has made. Such containers can only be stopped by removal.
+// withoutOldContainers returns the change that carries out a non-starting order for the containers that are left from before
+// an app became a Compose service. Such containers can only be stopped by removal.
 func (s *Scheduler) withoutOldContainers(name string, o app.Order) (c app.StoreChange, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -55,7 +55,7 @@ func (s *Scheduler) withoutOldContainers(name string, o app.Order) (c app.StoreC
 		switch {
 		case !s.isOldContainer(p):
 		case !o.Stops():
-			return c, app.Conflict("can't %s %s: an earlier version of Lattice created its container: "+
+			return c, app.Conflict("can't %s %s: its container is from before it became a Compose service: "+
 				"run 'ltc compose restart' first", o.Action, name)
 		default:
 			p.Replace = true

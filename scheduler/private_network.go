@@ -14,17 +14,18 @@ import (
 	"lattice/internal/changes"
 )
 
-// saveRange saves the range of a new private network.
+// saveRange saves the range of a new private network, and gives an address in it to the apps that exist already.
 func (s *Scheduler) saveRange() error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
 	s.mu.Lock()
 	n := s.network
+	unaddressed := slices.DeleteFunc(slices.Collect(maps.Values(s.apps)), func(a app.App) bool { return a.Address.IsValid() })
 	s.mu.Unlock()
 	if !n.Range.IsValid() || len(n.Cells) > 0 {
 		return nil
 	}
-	return s.commit(app.StoreChange{PutNetwork: &n})
+	return s.write(app.StoreChange{PutNetwork: &n, PutApps: unaddressed})
 }
 
 // addAddresses gives an address to each app without an address. The caller holds s.writeMu.

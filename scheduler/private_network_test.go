@@ -221,3 +221,18 @@ func TestDefaultEgressReachesTheCell(t *testing.T) {
 		t.Error("the limit doesn't apply to an instance that is stopping, or to a project without apps")
 	}
 }
+
+func TestANewNetworkHasAddressesForExistingApps(t *testing.T) {
+	st := storetest.Open(t)
+	web := webApp(0)
+	web.Revision = 1
+	if err := st.Commit(app.StoreChange{PutApps: []app.App{web}, PutRevisions: []app.Revision{{App: web}}}); err != nil {
+		t.Fatal(err)
+	}
+
+	s := startWith(t, scheduler.Config{Store: st, Members: newFakeMembers().Get, NetworkRange: netip.MustParsePrefix("10.192.0.0/11")})
+	until(t, s, "web has an address", func() bool {
+		status, _ := s.Status("web")
+		return status.App.Address.IsValid()
+	})
+}

@@ -210,7 +210,7 @@ func TestSettingsShowAllThatIsNotTheDefault(t *testing.T) {
 	}
 
 	// The first are shown elsewhere or not at all, the others through the addresses that the brain reports.
-	except := strings.Fields("Name Env Digest ImagePlatforms SecretVersions SleepInFile DataPeers NoRoutes PortRoutes")
+	except := strings.Fields("Name Env Digest ImagePlatforms SecretVersions DataPeers NoRoutes PortRoutes")
 	for _, f := range settingFields() {
 		a := app.App{Spec: app.Spec{Image: "nginx"}}
 		filler{rand.New(rand.NewPCG(1, 1)), true}.fill(reflect.ValueOf(&a).Elem().FieldByIndex(f.Index))

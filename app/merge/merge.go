@@ -201,3 +201,27 @@ func DeployImage(image string, env map[string]string, current app.App) app.App {
 	next.Declared = &record
 	return next
 }
+
+// DeployUnmerged returns what becomes of current when a client that doesn't merge sends the app of its file. The routes,
+// passwords and allow lists that were set by hand stay. The rest is replaced, because the client waits for exactly that.
+func DeployUnmerged(sent, current app.App) app.App {
+	next := sent
+	if sent.IsFromFile() {
+		// Such a client needn't know x-lattice, so the routes that it leaves out stay.
+		if sent.Compose {
+			current.Declared = nil
+		}
+		merged := Deploy(Source{App: sent}, current)
+		next.Routes = merged.Routes
+		next.NoRoutes = merged.NoRoutes
+
+		record := sent.LastDeclared()
+		record.Routes = sent.Routes
+		record.NoRoutes = sent.NoRoutes
+		record.Access = sent.Access
+		next.Declared = &record
+	}
+
+	next, _ = next.KeepProtections(current)
+	return next
+}

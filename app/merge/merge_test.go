@@ -64,7 +64,7 @@ func fill(v reflect.Value, n int) {
 
 func TestOneRuleCoversAllFields(t *testing.T) {
 	alwaysFromSource := []string{
-		"Name", "ApplySet", "AppliedFrom", "DataPeers", "Origin", "Declared", "Compose", "Instances", "SleepInFile",
+		"Name", "ApplySet", "AppliedFrom", "DataPeers", "Origin", "Declared", "Compose", "Instances",
 		"Image", "Digest", "ImageVolumes", "ImagePlatforms", "ImageCheck", "SecretVersions",
 	}
 	blank := app.App{Name: "web"}.Blank()

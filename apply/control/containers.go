@@ -21,7 +21,7 @@ func Order(ctx context.Context, e *apply.Env, name string, o app.Order) (app.Sta
 	a, err := e.Brain.Order(ctx, name, o)
 	if errors.Is(err, app.ErrInvalid) && o.Validate() == nil && (o.Starts() || o.Stops()) {
 		if s, statusErr := e.Brain.App(ctx, name); statusErr == nil && !s.App.Compose {
-			return orderOldService(ctx, e, s.App, o)
+			return orderPlainApp(ctx, e, s.App, o)
 		}
 	}
 	if err != nil {
@@ -31,8 +31,8 @@ func Order(ctx context.Context, e *apply.Env, name string, o app.Order) (app.Sta
 	return await.Order(ctx, e, name, a, o)
 }
 
-// orderOldService starts, stops or restarts a service that an earlier version has deployed. Its containers are replaced.
-func orderOldService(ctx context.Context, e *apply.Env, a app.App, o app.Order) (app.Status, error) {
+// orderPlainApp starts, stops or restarts an app that isn't a Compose service. Its containers are replaced.
+func orderPlainApp(ctx context.Context, e *apply.Env, a app.App, o app.Order) (app.Status, error) {
 	if o.Action == app.OrderRestart && !a.Stopped {
 		a, err := e.Brain.Restart(ctx, a.Name, -1)
 		if err != nil {
@@ -72,7 +72,7 @@ func OrderAndReport(ctx context.Context, e *apply.Env, s app.Status, o app.Order
 	e.ReportContainers(s.App, doing)
 	var err error
 	if !s.App.Compose && o.Action == app.OrderStart { // a refused order would be an event
-		_, err = orderOldService(ctx, e, s.App, o)
+		_, err = orderPlainApp(ctx, e, s.App, o)
 	} else {
 		_, err = Order(ctx, e, s.App.Name, o)
 	}

@@ -55,23 +55,14 @@ func asRemoval(ctx context.Context, e *apply.Env, project string, remove func(co
 }
 
 func takeDown(ctx context.Context, e *apply.Env, p source.ComposeProject, o DownOptions) error {
-	apps, tasks, err := inspect.Services(ctx, e, p, nil, true)
+	apps, err := inspect.Services(ctx, e, p, nil, true)
 	if err != nil {
 		return err
 	}
 
 	services, orphans := planDown(p, apps, o)
-	tasks = slices.DeleteFunc(tasks, func(t app.Task) bool { // one-shot services of earlier versions
-		return !p.TakesDown(t.Name, o.Services) && !(o.Orphans && !p.Has(t.Name) && !p.Disables(t.Name))
-	})
 	if o.Preview {
 		return previewDown(ctx, e, p, o, slices.Concat(services, orphans))
-	}
-
-	for _, t := range tasks {
-		if err := apply.IgnoreNotFound(e.Brain.DeleteTask(ctx, t.Name)); err != nil {
-			return fmt.Errorf("remove %s: %w", t.Name, err)
-		}
 	}
 
 	if err := RemoveWithDrains(ctx, e, services, o.Timeout, o.Volumes); err != nil {
@@ -136,9 +127,9 @@ func planDown(p source.ComposeProject, apps []app.Status, o DownOptions) (servic
 // can have the services of several Compose projects.
 func isOwn(p source.ComposeProject, a *app.App) bool {
 	if p.Files == nil {
-		return a.AppliedFrom != "" || a.Compose
+		return a.IsFromCompose()
 	}
-	return (a.ApplySet == p.Files.Name && (a.AppliedFrom != "" || a.Compose || p.Has(a.Name))) || strings.HasSuffix(a.AppliedFrom, ":"+p.Dir)
+	return (a.ApplySet == p.Files.Name && (a.IsFromCompose() || p.Has(a.Name))) || strings.HasSuffix(a.AppliedFrom, ":"+p.Dir)
 }
 
 // RemoveWithDrains is RemoveServices, and then removes the log drains that only they had.

@@ -14,33 +14,6 @@ import (
 	"lattice/apply/source"
 )
 
-// mayHaveMovedFiles reports whether an earlier version has begun to move the volume of d into the local files. They must not pass for
-// edits, because the services may have changed the volume since. Any checkout may be a copy of the one that was changed,
-// except the brain's own clone of a repository.
-func (b *binder) mayHaveMovedFiles(d *directory) bool {
-	isClone := b.Source.Repository != "" && b.Source.Host == string(app.TriggerGit)
-	if d.stored.ID == "" || d.converted || isClone {
-		return false
-	}
-
-	return slices.ContainsFunc(b.state.Volumes, func(v app.VolumeStatus) bool {
-		c := v.Converting
-		isUnfinished := v.IsMovingToDirectory() && v.Replaced == nil
-		return isUnfinished && c.Name != "" && v.Project == d.stored.Project && app.PathsOverlap(c.Name, d.name)
-	})
-}
-
-// checkMoves returns the error with which the brain would refuse one of the apps, before any data is copied for them.
-func (b *binder) checkMoves() error {
-	exists := func(key app.VolumeKey) bool { return apply.FindVolume(b.state.Volumes, key).ID != "" }
-	for _, s := range b.Specs {
-		if err := app.CheckMoves(&s.App, b.records[app.ProjectOf(s.App.Name)], b.live, exists); err != nil {
-			return apply.Fail(apply.BadInput, err)
-		}
-	}
-	return nil
-}
-
 // ConvertingApps returns the apps that have to stop while their directories are converted.
 func ConvertingApps(conversions []Conversion) (names []string) {
 	for _, c := range conversions {

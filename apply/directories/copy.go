@@ -151,13 +151,7 @@ func (b *binder) packVolume(holder *directory) (string, error) {
 	if holder.forked || holder.withheld {
 		return b.packForFork(holder)
 	}
-	if _, isMounted := b.currentFiles(holder); isMounted && holder.chosen.IsIgnored() {
-		return b.packParts(holder, nil)
-	}
-	if b.mayHaveMovedFiles(holder) {
-		b.remind("%s isn't uploaded, because it may have outdated files from an unfinished move of the volume %s: "+
-			"'%s up -d --directories mount' on the machine of cell %s says how to finish that",
-			holder.name, holder.stored.VolumeKey, apply.ComposeCommand(holder.project), holder.stored.Cell)
+	if _, isMounted := b.currentFiles(holder); isMounted && (holder.converted || holder.chosen.IsIgnored()) {
 		return b.packParts(holder, nil)
 	}
 

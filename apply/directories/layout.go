@@ -108,7 +108,8 @@ func (b *binder) findCopies() {
 		for _, source := range b.namesFor(d) {
 			v := apply.FindVolume(b.state.Volumes, d.key(source))
 			ofAnother := slices.ContainsFunc(b.records[d.project], func(r app.DirectoryUse) bool { return r.Volume == source && r.Name != "" })
-			isCopy := v.Directory || (v.ComposeName == "" && !b.isDeclared(v.VolumeKey)) // a copy may lack the mark
+			// A volume that has the name and no known purpose counts, too: a new copy beside it would hide its data.
+			isCopy := v.Directory || (v.ComposeName == "" && !b.isDeclared(v.VolumeKey))
 			if d.volume == "" && !d.file && isCopy && !claimed[v.ID] && !ofAnother {
 				b.adopt(d, source)
 			}
@@ -276,13 +277,13 @@ func (b *binder) checkCopy(d *directory) error {
 
 	for _, o := range b.directories {
 		if o.stored.ID == d.stored.ID && d.name < o.name && len(o.uses) > 0 {
-			b.remind("%s and %s are both in the volume %s, where an earlier version put them: "+
+			b.remind("%s and %s are both in the volume %s: "+
 				"to separate them, give one of them a named volume in the file", d.name, o.name, d.stored.VolumeKey)
 		}
 	}
 	if b.hasDiverged(d) {
 		inner := b.separateCopies(d)[0]
-		b.remind("%s and %s don't share their files, because an earlier version copied them to two volumes, %s and %s",
+		b.remind("%s and %s don't share their files, because they were copied to two volumes, %s and %s",
 			d.name, inner.name, d.stored.VolumeKey, inner.key(inner.volume))
 	}
 	return nil

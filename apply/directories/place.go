@@ -158,9 +158,6 @@ func (b *binder) place() (err error) {
 	b.finishForks()
 	b.pin()
 	b.remindOfGuests()
-	if err := b.checkMoves(); err != nil {
-		return err
-	}
 	return b.Validate()
 }
 

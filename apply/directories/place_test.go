@@ -95,16 +95,16 @@ func TestTheWayBackKeepsWhatIsThere(t *testing.T) {
 	}
 }
 
-func TestFilesOfAnUnfinishedMoveAreNotUploaded(t *testing.T) {
+func TestFilesOfAConvertedDirectoryAreNotUploaded(t *testing.T) {
 	b := loadBinds(t, source.AutoDirectories, "services: {db: {image: box, volumes: [./src:/d]}}")
 	if err := os.WriteFile(b.Specs[0].Binds[0].Source+"/outdated", nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
 
 	const digest = "sha256:deployed"
-	v := app.Volume{Source: "src", Path: "/d", Shared: true, CopyOf: "./src", Files: digest}
+	v := app.Volume{Source: "src", Path: "/d", Shared: true, CopyOf: "./src", ComposeName: "directory ./src", Files: digest}
 	db := app.App{Name: "db.shop", AppliedFrom: "a:/shop", Spec: app.Spec{Image: "box", Volumes: []app.Volume{v}}}
-	stored := app.StoredVolume{ID: "src", VolumeKey: v.Key(db.Name, 0), Converting: app.Converting{Path: "/shop/src", Name: "./src"}}
+	stored := app.StoredVolume{ID: "src", VolumeKey: v.Key(db.Name, 0)}
 	b.state.Apps = []app.Status{{App: db}}
 	b.state.Volumes = []app.VolumeStatus{{StoredVolume: stored.MountedAs(v)}}
 

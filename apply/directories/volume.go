@@ -58,9 +58,8 @@ func (b *binder) recallConversions() {
 			key := (&directory{project: project}).key(r.Volume)
 			id := apply.FindVolume(b.state.Volumes, key).ID
 			i := slices.IndexFunc(b.state.Volumes, func(v app.VolumeStatus) bool { return v.ID == id && v.State != app.VolumeSpare })
-			wasMovedBack := slices.ContainsFunc(b.records[project], func(o app.DirectoryUse) bool { return o.WasMovedFrom(r) })
 			switch {
-			case i < 0 && r.App != "" && !wasMovedBack:
+			case i < 0 && r.App != "":
 				b.remind("%s may be out of date, unless you have put an export there: it was turned into the volume %s, which has been removed",
 					r.Name, key)
 			case i >= 0 && b.state.Volumes[i].ComposeName == "":

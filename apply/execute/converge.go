@@ -154,7 +154,7 @@ func (c *convergence) haltOutdated(ctx context.Context) error {
 func (c *convergence) order(ctx context.Context, s *service, o app.Order) (err error) {
 	if s.Have.App.Compose || (s.sent && s.Stored.Compose) {
 		_, err = c.Brain.Order(ctx, s.App, o)
-	} else { // an earlier version has deployed it
+	} else { // the files are about to take over a plain app
 		_, err = c.Brain.SetStopped(ctx, s.App, o.Stops())
 	}
 	if err != nil {
@@ -405,11 +405,7 @@ func (c *convergence) sendService(ctx context.Context, s *service) (err error) {
 		s.SecretOnly = false
 	}
 
-	err = send(ctx, c.Env, s.Step, app.RolloutOptions{RenewVolumes: renew})
-	if s.Action == plan.Create && errors.Is(err, app.ErrExists) && takeOverTask(ctx, c.Env, s.Step) {
-		err = send(ctx, c.Env, s.Step, app.RolloutOptions{})
-	}
-	if err != nil {
+	if err := send(ctx, c.Env, s.Step, app.RolloutOptions{RenewVolumes: renew}); err != nil {
 		return err
 	}
 	if s.Forced && s.Stored.Revision <= s.Have.App.Revision {
@@ -425,22 +421,6 @@ func (c *convergence) sendService(ctx context.Context, s *service) (err error) {
 		c.report(s, "Recreated")
 	}
 	return nil
-}
-
-// takeOverTask waits for and deletes the task that ran a one-shot service in earlier versions, and reports whether
-// there was such a task. The volumes stay available to the app under the same names.
-func takeOverTask(ctx context.Context, e *apply.Env, s *plan.Step) bool {
-	t, err := e.Brain.Task(ctx, s.App)
-	if err != nil || t.App.ApplySet == "" || t.App.ApplySet != s.Want.ApplySet {
-		return false
-	}
-	if t.State != app.Completed {
-		e.Progress.Info("%s is already running; waiting for it to finish", s.App)
-		if _, err = await.Task(ctx, e, s.App); err != nil {
-			return false
-		}
-	}
-	return e.Brain.DeleteTask(ctx, s.App) == nil
 }
 
 // quietly returns the waits for a service.

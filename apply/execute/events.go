@@ -66,7 +66,6 @@ type sentStep struct {
 	Want       app.App      `json:",omitzero"`
 	Stored     app.App      `json:",omitzero"`
 	Err        error        `json:"-"`
-	Warnings   []string     `json:",omitzero"`
 
 	NewSecret  bool
 	SecretOnly bool

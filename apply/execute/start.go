@@ -42,7 +42,8 @@ func Restart(ctx context.Context, e *apply.Env, p source.ComposeProject, service
 
 // startExisting starts or restarts the apps of steps that change nothing.
 func startExisting(ctx context.Context, e *apply.Env, steps []plan.Step, o plan.UpOptions, restart bool) error {
-	if slices.ContainsFunc(steps, func(s plan.Step) bool { return !s.Want.Compose }) { // an earlier version has deployed the project
+	// Plain apps have no stopped containers whose conditions could be waited for, so only their order is kept.
+	if slices.ContainsFunc(steps, func(s plan.Step) bool { return !s.Want.Compose }) {
 		order := app.Order{Action: app.OrderStart}
 		apps := []app.Status{}
 		if restart {
@@ -154,8 +155,8 @@ func planStart(p source.ComposeProject, all []app.Status, services []string) ([]
 				continue
 			}
 			steps[j].OneShot = steps[j].OneShot || d.Condition == manifest.Completed
-			wasTask := d.Condition == manifest.Completed && !hasNoContainers(s) && !s.Want.Compose // see takeOverTask
-			if hasNoContainers(steps[j]) && steps[j].Replicas > 0 && !d.Optional && !wasTask {
+			isPlainApp := !hasNoContainers(s) && !s.Want.Compose
+			if hasNoContainers(steps[j]) && steps[j].Replicas > 0 && !d.Optional && !isPlainApp {
 				return nil, apply.Fail(apply.Failed, fmt.Errorf("%s is missing dependency %s", steps[i].App, d.App))
 			}
 		}

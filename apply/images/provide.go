@@ -36,7 +36,7 @@ func Provide(ctx context.Context, e *apply.Env, f *source.Files, steps []plan.St
 	}
 
 	live := apply.LiveApps(state.Apps)
-	if err := tagOldBuilds(ctx, e, specs, live, state.Images); err != nil {
+	if err := tagBuildsOfPlainApps(ctx, e, specs, live, state.Images); err != nil {
 		return err
 	}
 	if err := pullDue(ctx, e, specs, live, state.Images, o.Images); err != nil {
@@ -89,9 +89,9 @@ func withParentsNames(specs []manifest.Spec, state apply.State) []manifest.Spec 
 	return specs
 }
 
-// tagOldBuilds gives the project tags for the images that were built for its services without a tag, and updates tags. Otherwise
-// they would count as missing, and a new build could bring a newer base image to old data.
-func tagOldBuilds(
+// tagBuildsOfPlainApps gives the project tags for the built images of the plain apps that its services take over, and updates tags.
+// Otherwise they would count as missing, and a new build could bring a newer base image to old data.
+func tagBuildsOfPlainApps(
 	ctx context.Context, e *apply.Env, specs []manifest.Spec, live map[string]app.App, tags map[api.TagName]app.ImageTag,
 ) error {
 	for _, s := range specs {

@@ -17,7 +17,7 @@ import (
 // Wait implements 'compose wait'. Wait blocks until the currently running containers of the named services have exited,
 // calls exited for each, and returns the last exit code.
 func Wait(ctx context.Context, e *apply.Env, p source.ComposeProject, services []string, exited func(app.Instance)) (code int, err error) {
-	all, _, err := Services(ctx, e, p, nil, true)
+	all, err := Services(ctx, e, p, nil, true)
 	if err != nil {
 		return 0, err
 	}

@@ -28,7 +28,7 @@ type ContainerImage struct {
 
 // ContainerImages returns the images of the containers of services, or of the whole project, by container name.
 func ContainerImages(ctx context.Context, e *apply.Env, p source.ComposeProject, services []string) (all []ContainerImage, err error) {
-	apps, _, err := Services(ctx, e, p, nil, true)
+	apps, err := Services(ctx, e, p, nil, true)
 	if err != nil {
 		return nil, err
 	}

@@ -110,7 +110,7 @@ func Top(ctx context.Context, e *apply.Env, p source.ComposeProject, services []
 		if c.Instance.Paused {
 			e.Progress.Warn("%s is paused, so its processes can't be listed", c.Name())
 		} else if c.Runs() && !c.Instance.IsKept() && c.App.IsFromCompose() {
-			e.Progress.Warn("an earlier version started %s, so its processes can't be listed until the next 'up'", c.Name())
+			e.Progress.Warn("%s runs as a plain app, so its processes can't be listed until the next 'up'", c.Name())
 		} else if c.Runs() {
 			listing.Go(func() { lists[i], errs[i] = listProcesses(ctx, e, c) })
 		}

@@ -14,16 +14,12 @@ import (
 	"lattice/apply/source"
 )
 
-// Services returns a project's apps and tasks in the cluster: the Compose services named in only, or else all for which
+// Services returns a project's apps in the cluster: the Compose services named in only, or else all for which
 // p.Has is true. With orphans, the result includes inactive profiles and other files' services. A name that is neither
 // in the files nor in the cluster is an error.
-func Services(ctx context.Context, e *apply.Env, p source.ComposeProject, only []string, orphans bool,
-) (apps []app.Status, tasks []app.Task, err error) {
+func Services(ctx context.Context, e *apply.Env, p source.ComposeProject, only []string, orphans bool) (apps []app.Status, err error) {
 	if apps, err = e.Brain.Apps(ctx); err != nil {
-		return nil, nil, fmt.Errorf("list the services: %w", err)
-	}
-	if tasks, err = e.Brain.Tasks(ctx); err != nil {
-		return nil, nil, fmt.Errorf("list the services: %w", err)
+		return nil, fmt.Errorf("list the services: %w", err)
 	}
 
 	found := map[string]bool{}
@@ -39,13 +35,12 @@ func Services(ctx context.Context, e *apply.Env, p source.ComposeProject, only [
 	}
 
 	apps = slices.DeleteFunc(apps, func(s app.Status) bool { return other(s.App.Name, s.App.ApplySet) })
-	tasks = slices.DeleteFunc(tasks, func(t app.Task) bool { return other(t.Name, t.App.ApplySet) })
 	for _, service := range only {
 		if name := p.AppName(service); !found[name] && (p.Files == nil || !p.Has(name)) {
-			return nil, nil, apply.Fail(apply.BadInput, &compose.NoServiceError{Service: service})
+			return nil, apply.Fail(apply.BadInput, &compose.NoServiceError{Service: service})
 		}
 	}
-	return apps, tasks, nil
+	return apps, nil
 }
 
 // The commands in this file act on the existing containers of a Compose project. No container is created, so changes in

@@ -89,7 +89,7 @@ func Containers(services []app.Status) (all []Container) {
 	for i := range services {
 		a := &services[i].App
 		byIndex := map[int]app.Instance{}
-		for index := 0; a.Stopped && !a.Compose && index < a.Instances; index++ { // deployed by an earlier version
+		for index := 0; a.Stopped && !a.Compose && index < a.Instances; index++ { // a plain app keeps no stopped containers
 			byIndex[index] = app.Instance{App: a.Name, Index: index, State: app.Completed, Since: a.CreatedAt}
 		}
 
@@ -159,7 +159,7 @@ func Volumes(ctx context.Context, e *apply.Env, p source.ComposeProject, service
 
 	for i, v := range all {
 		declared, _ := p.JudgeVolume(v, all, nil)
-		if declared && v.ComposeName == "" && !v.IsAnonymous() { // the volume was stored without that name
+		if declared && v.ComposeName == "" && !v.IsAnonymous() { // it only gets that name with the next 'up'
 			all[i].ComposeName = v.Project + "_" + v.Name
 		}
 	}

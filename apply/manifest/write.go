@@ -56,7 +56,6 @@ func WriteJSON(apps []app.App, showEnv bool) ([]byte, error) {
 // encodeApp returns a as JSON for a file, with fields in the order of app.App.
 func encodeApp(a app.App, showEnv bool) ([]byte, error) {
 	a = a.WithDefaults()
-	a.SleepInFile = false
 	a.Follow = a.Follow.Settings()
 	a.Follow.HostAccess = false                     // only an admin's command grants it
 	for _, name := range a.UnusedVolumeSettings() { // of volumes that an update or a rollback has unmounted

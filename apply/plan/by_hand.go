@@ -35,7 +35,6 @@ func (d *Deployment) mergeSettings(spec manifest.Spec, have app.App, project app
 		a = merge.Deploy(source, have)
 	}
 
-	a.SleepInFile = have.SleepInFile
 	if o := d.Files.Source.Override; o != nil && o.Service == a.ServiceName() { // the service itself needs its ports
 		a.PortRoutes = spec.App.PortRoutes
 	}

@@ -48,8 +48,6 @@ type Step struct {
 	Stored app.App `json:"-"` // set by Run: the app as stored by the brain
 	Err    error   `json:"-"` // set by Run: why the step failed, or the app didn't become healthy
 
-	Warnings []string `json:"-"` // see upgradeWarnings
-
 	NewSecret  bool `json:"-"` // a secret that it uses changes
 	SecretOnly bool `json:"-"` // and nothing else does
 	MustRun    bool `json:"-"` // in a rehearsal: the app is started even if it is stopped
@@ -122,12 +120,11 @@ func New(f *source.Files, layout directories.Layout, state apply.State, o Option
 		}
 	}
 
-	if former := formerProject(f, live); former != "" {
+	if other := otherProject(f, live); other != "" {
 		return nil, &apply.Failure{
 			Kind: apply.BadInput,
-			Err:  fmt.Errorf("these services run in the project %s, but COMPOSE_PROJECT_NAME is %s", former, f.Compose.Name),
-			Hint: fmt.Sprintf("earlier versions ignored the variable: set it to %s to keep the services and their data, "+
-				"or create new ones with --project %s", former, f.Compose.Name),
+			Err:  fmt.Errorf("these services run in the project %s, but COMPOSE_PROJECT_NAME is %s", other, f.Compose.Name),
+			Hint: fmt.Sprintf("set it to %s to keep the services and their data, or create new ones with --project %s", other, f.Compose.Name),
 		}
 	}
 
@@ -162,9 +159,6 @@ func New(f *source.Files, layout directories.Layout, state apply.State, o Option
 		if s.Seen != nil {
 			d.compareWithHand(&s, *s.Seen)
 			d.setEdition(&s)
-		}
-		if known, ok := state.LastFromSource[s.App]; ok && s.Seen != nil && !o.Reset && !spec.ImageOnly {
-			s.Warnings = s.upgradeWarnings(known)
 		}
 		s.AddSecretChanges(state.ChangedSecrets)
 		d.Steps = append(d.Steps, s)
@@ -210,9 +204,9 @@ func isInDefault(d *source.Files, live map[string]app.App) (found bool) {
 	return found
 }
 
-// formerProject returns the project in which an earlier version deployed the services of this directory, if
-// COMPOSE_PROJECT_NAME now asks for a new project, which would have empty volumes. Otherwise the result is "".
-func formerProject(d *source.Files, live map[string]app.App) (former string) {
+// otherProject returns the project that has plain apps of this directory for the files to take over, if COMPOSE_PROJECT_NAME asks for
+// a new project, which would have empty volumes. Otherwise the result is "".
+func otherProject(d *source.Files, live map[string]app.App) (other string) {
 	if d.Compose.Files == nil || !d.Compose.Files.NamedByVariable || d.Source.Project != "" {
 		return ""
 	}
@@ -222,10 +216,10 @@ func formerProject(d *source.Files, live map[string]app.App) (former string) {
 		case app.ProjectOf(name) == d.Compose.Name:
 			return ""
 		case !a.Compose && a.AppliedFrom == d.Source.Host+":"+d.Compose.Dir && d.Compose.Has(d.Compose.AppName(a.ServiceName())):
-			former = app.ProjectOf(name)
+			other = app.ProjectOf(name)
 		}
 	}
-	return former
+	return other
 }
 
 // NewStep decides whether an app is created, updated or kept. An update recreates its containers if appdiff.Diff finds a change
@@ -293,10 +287,6 @@ func (d *Deployment) resolve(spec manifest.Spec, have app.App, state apply.State
 		return app.App{}, err
 	}
 
-	if known, ok := state.LastFromSource[have.Name]; ok {
-		have.Declared = merge.RefineEstimate(have, known)
-	}
-
 	spec.App = d.adapt(project, spec.App)
 	a := d.mergeSettings(spec, have, state.Project(project.QuotaOwner()))
 	a.Volumes = d.Layout.HostConversions(&a, state).Apply(project.Name, a.Volumes) // for mounts that were added by hand
@@ -325,14 +315,14 @@ func (d *Deployment) fitToCluster(a, have app.App, state apply.State) app.App {
 	}
 
 	d.fitPorts(&a, have, state)
-	keepEarlierDefaults(&a, have)
+	keepPlacesOfData(&a, have)
 	return a
 }
 
-// keepEarlierDefaults lets a Compose service deployed by an earlier version still find its data. The service keeps the
-// host name, after which programs such as RabbitMQ name their files, and the anonymous volumes that weren't shared
-// through volumes_from.
-func keepEarlierDefaults(a *app.App, have app.App) {
+// keepPlacesOfData lets a Compose service find the data of have, the app that it replaces. A service that takes over a plain app keeps
+// its host name, after which programs such as RabbitMQ name their files. An anonymous volume stays in place when volumes_from begins
+// to share its path.
+func keepPlacesOfData(a *app.App, have app.App) {
 	if !a.Compose || have.Name == "" {
 		return
 	}

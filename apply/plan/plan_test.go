@@ -88,17 +88,17 @@ func TestServicesOfEarlierVersionsStillFindTheirData(t *testing.T) {
 	}
 
 	own := app.Volume{Source: "path_data", Path: "/data"}
-	upgraded := plan(app.Status{App: app.App{Name: "queue.shop", Spec: app.Spec{Image: "rabbitmq", Volumes: []app.Volume{own}}}}).Want
-	if upgraded.Hostname != "queue-0" || upgraded.Volumes[0] != own {
-		t.Errorf("an old service has the host name %q and the volume %v, want queue-0 and %v", upgraded.Hostname, upgraded.Volumes[0], own)
+	takenOver := plan(app.Status{App: app.App{Name: "queue.shop", Spec: app.Spec{Image: "rabbitmq", Volumes: []app.Volume{own}}}}).Want
+	if takenOver.Hostname != "queue-0" || takenOver.Volumes[0] != own {
+		t.Errorf("a plain app has the host name %q and the volume %v, want queue-0 and %v", takenOver.Hostname, takenOver.Volumes[0], own)
 	}
-	if s := plan(app.Status{App: upgraded}); s.Action != Keep {
+	if s := plan(app.Status{App: takenOver}); s.Action != Keep {
 		t.Errorf("the next up changes %v", s.Changes)
 	}
 }
 
 func TestPlanAfterFollowIsRemoved(t *testing.T) {
-	pattern := app.Follow{Tags: "17.x", InFile: true}
+	pattern := app.Follow{Tags: "17.x"}
 	data := []app.Volume{{Source: "data", Path: "/data"}}
 	for _, tt := range []struct {
 		image   string
@@ -115,6 +115,7 @@ func TestPlanAfterFollowIsRemoved(t *testing.T) {
 		{"db:latest", app.Follow{}, data, ""},
 	} {
 		have := app.App{Name: "db", Spec: app.Spec{Image: "db:17.5", Digest: "sha256:1", Volumes: tt.volumes}, Follow: pattern}
+		have.Declared = app.Declare(have)
 		want := app.App{Name: "db", Spec: app.Spec{Image: tt.image, Volumes: tt.volumes}, Follow: tt.follow}
 		var got string
 		if d, err := New(&source.Files{Specs: []manifest.Spec{{App: want}}}, directories.Layout{}, apply.State{Apps: []app.Status{{App: have}}},
@@ -131,21 +132,21 @@ func TestPlanAfterFollowIsRemoved(t *testing.T) {
 
 func TestPlanKeepsSleepThatNoFileHasSet(t *testing.T) {
 	const hour, minute = app.Duration(time.Hour), app.Duration(time.Minute)
-	byHand := app.Scale{SleepAfter: hour}
-	byFile := app.Scale{SleepAfter: hour, SleepInFile: true}
+	hourly := app.Scale{SleepAfter: hour}
 	for name, tt := range map[string]struct {
-		have, file app.Scale
-		want       app.Duration
-		action     Action
+		last, have, file app.Scale
+		want             app.Duration
+		action           Action
 	}{
-		"set by hand":           {byHand, app.Scale{}, hour, Keep},
-		"exported":              {byHand, byHand, hour, Keep},
-		"applied again":         {byFile, byHand, hour, Keep},
-		"the file wins":         {byHand, app.Scale{SleepAfter: minute}, minute, Update},
-		"removed from the file": {byFile, app.Scale{}, 0, Update},
-		"only the project's":    {app.Scale{}, app.Scale{}, 0, Keep},
+		"set by hand":           {have: hourly, want: hour, action: Keep},
+		"exported":              {have: hourly, file: hourly, want: hour, action: Keep},
+		"applied again":         {last: hourly, have: hourly, file: hourly, want: hour, action: Keep},
+		"the file wins":         {have: hourly, file: app.Scale{SleepAfter: minute}, want: minute, action: Update},
+		"removed from the file": {last: hourly, have: hourly, action: Update},
+		"only the project's":    {action: Keep},
 	} {
 		have := app.App{Name: "web", Spec: app.Spec{Image: "web"}, Scale: tt.have}
+		have.Declared = app.Declare(app.App{Spec: have.Spec, Scale: tt.last})
 		want := app.App{Name: "web", Spec: app.Spec{Image: "web"}, Scale: tt.file}
 		state := apply.State{Apps: []app.Status{{App: have}}, Projects: []app.Project{{Name: app.DefaultProject, SleepAfter: 2 * hour}}}
 		d, err := New(&source.Files{Specs: []manifest.Spec{{App: want}}}, directories.Layout{}, state, Options{})

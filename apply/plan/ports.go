@@ -104,7 +104,7 @@ func passthroughRefusal(s apply.State, name string, r app.PortRoute, have app.Ap
 	}
 
 	for _, other := range s.Apps {
-		// Earlier versions let services share these ports, and they must still be able to change.
+		// Apps that already share such a port must still be able to change.
 		if other.App.Name != name && !other.PortsClosed && hasPort(have, r) &&
 			slices.ContainsFunc(other.App.PortRoutes, r.ConflictsWith) {
 			return fmt.Errorf("%s has it, too", other.App.Name)

@@ -95,7 +95,6 @@ func (s *Step) hasEditedSettings(isScaled bool) bool {
 	before := s.Seen.LastDeclared()
 	now := s.Want.LastDeclared()
 	now.Image = before.Image
-	now.Estimated = before.Estimated
 	if isScaled || s.Want.Instances == s.Seen.Instances {
 		now.Instances = before.Instances
 	}

@@ -1,8 +1,6 @@
 package plan
 
 import (
-	"fmt"
-	"strings"
 	"testing"
 
 	"lattice/app"
@@ -14,32 +12,20 @@ import (
 	"lattice/apply/source"
 )
 
-func TestFirstDeployAfterAnUpgrade(t *testing.T) {
+func TestFirstDeployAfterTheRecordWasLost(t *testing.T) {
 	const both = "memory_mb: 200, env: {A: a}"
-	for name, tt := range map[string]struct {
-		cause, commit, earlier    string // of a revision
-		have, file, want, warning string
-	}{
-		"added later":      {cause: "create", have: both, want: both, warning: "'ltc update web --memory-mb 0 --unset-env A'"},
-		"from the start":   {cause: "create", earlier: both, have: both, warning: "[]"},
-		"from a commit":    {cause: "update", commit: "c", earlier: both, have: both, warning: "[]"},
-		"no known source":  {cause: "update", earlier: both, have: both, want: both, warning: "(Memory, Env A)"},
-		"in the file":      {cause: "create", have: both, file: both, want: both, warning: "[]"},
-		"the file differs": {cause: "create", have: "memory_mb: 200", file: "memory_mb: 64", want: "memory_mb: 64", warning: "replaces"},
-		"privileges":       {cause: "create", have: "privileged: true", warning: "replaces"},
+	for name, tt := range map[string]struct{ have, file, want string }{
+		"perhaps set by hand": {have: both, want: both},
+		"the file differs":    {have: both, file: "memory_mb: 64, env: {A: b}", want: "memory_mb: 64, env: {A: b}"},
+		"privileges":          {have: "privileged: true"},
 	} {
-		have := webSpec(t, tt.have).App
-		known := merge.LastFromSource(have, []app.Revision{{App: webSpec(t, tt.earlier).App, Cause: tt.cause, Commit: tt.commit}})
-		state := apply.State{Apps: []app.Status{{App: have}}, LastFromSource: map[string]app.App{"web": known}}
+		state := apply.State{Apps: []app.Status{{App: webSpec(t, tt.have).App.WithRecoveredRecord()}}}
 		d, err := New(&source.Files{Set: "site", Specs: []manifest.Spec{webSpec(t, tt.file)}}, directories.Layout{}, state, Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
-
-		s := d.Steps[0]
-		missing := appdiff.Diff(s.Want, webSpec(t, tt.want).App)
-		if len(missing) > 0 || s.Want.Declared.Estimated || !strings.Contains(fmt.Sprint(s.Warnings), tt.warning) {
-			t.Errorf("%s: got the warnings %q, and these changes are missing: %v", name, s.Warnings, missing)
+		if missing := appdiff.Diff(d.Steps[0].Want, webSpec(t, tt.want).App); len(missing) > 0 {
+			t.Errorf("%s: these changes are missing: %v", name, missing)
 		}
 	}
 }
@@ -71,7 +57,7 @@ func TestDeployUnmerged(t *testing.T) {
 	}
 }
 
-func TestPortLeavesLoopbackAfterAnUpgrade(t *testing.T) {
+func TestPortLeavesLoopbackWithoutARecord(t *testing.T) {
 	p := variablesProject{T: t}
 	p.deploy(source.Source{Dir: p.checkout("ports: ['127.0.0.1:8000:80']", nil)}, "map[]")
 	p.state.Apps[0].App.Declared = nil

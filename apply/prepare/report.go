@@ -24,7 +24,7 @@ func warnOfSettings(e *apply.Env, d *plan.Deployment) {
 		if d.Options.DepsOnly {
 			continue
 		}
-		for _, warning := range slices.Concat(s.Warnings, s.Want.BypassWarnings()) {
+		for _, warning := range s.Want.BypassWarnings() {
 			e.Progress.Warn("%s", warning)
 		}
 	}

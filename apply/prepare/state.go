@@ -7,7 +7,6 @@ import (
 
 	"lattice/app"
 	"lattice/app/fork"
-	"lattice/app/merge"
 	"lattice/apply"
 	"lattice/apply/manifest"
 	"lattice/apply/plan"
@@ -43,9 +42,6 @@ func readPorts(ctx context.Context, e *apply.Env, f *source.Files, s *apply.Stat
 // readState returns the state that a plan for f needs, without Images and ChangedSecrets.
 func readState(ctx context.Context, e *apply.Env, f *source.Files) (s apply.State, err error) {
 	if s, err = e.ReadState(ctx); err != nil {
-		return s, err
-	}
-	if s.LastFromSource, err = readLastFromSource(ctx, e, f, s.Apps); err != nil {
 		return s, err
 	}
 
@@ -102,23 +98,4 @@ func compareSecrets(
 	}
 
 	return changed, nil
-}
-
-// This file handles the first deploy of an app that has no record of its source.
-
-// readLastFromSource returns apply.State.LastFromSource.
-func readLastFromSource(ctx context.Context, e *apply.Env, f *source.Files, apps []app.Status) (map[string]app.App, error) {
-	known := map[string]app.App{}
-	for _, s := range apps {
-		if !f.Describes(s.App.Name) || !s.App.LastDeclared().Estimated {
-			continue
-		}
-
-		revisions, err := e.Brain.Revisions(ctx, s.App.Name)
-		if apply.IgnoreNotFound(err) != nil {
-			return nil, fmt.Errorf("list the revisions of %s: %w", s.App.Name, err)
-		}
-		known[s.App.Name] = merge.LastFromSource(s.App, revisions)
-	}
-	return known, nil
 }

@@ -11,8 +11,8 @@ import (
 	"lattice/registry/archive"
 )
 
-// DirectoryRecords returns where the directories of a project's files have their data, even for apps that have no
-// records yet.
+// DirectoryRecords returns where the directories of a project's files have their data, according to the project's records
+// and to its apps.
 func (f *Files) DirectoryRecords(project string, state apply.State) []app.DirectoryUse {
 	var records []app.DirectoryUse
 	for _, p := range state.Projects {

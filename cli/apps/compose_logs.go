@@ -56,7 +56,7 @@ func (c *composeCmd) logs() *cobra.Command {
 			return err
 		}
 
-		apps, _, err := inspect.Services(cmd.Context(), e, p, only, false)
+		apps, err := inspect.Services(cmd.Context(), e, p, only, false)
 		if err != nil {
 			return err
 		}

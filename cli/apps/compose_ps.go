@@ -55,14 +55,14 @@ func (c *composeCmd) ps() *cobra.Command {
 		}
 
 		if *former != cmdutil.AsTable {
-			apps, tasks, err := inspect.Services(cmd.Context(), e, p, only, true)
+			apps, err := inspect.Services(cmd.Context(), e, p, only, true)
 			if err != nil {
 				return err
 			}
-			return former.Encode(c.st.Out, map[string]any{"apps": hideAllEnv(apps), "tasks": append([]app.Task{}, tasks...)})
+			return former.Encode(c.st.Out, map[string]any{"apps": hideAllEnv(apps), "tasks": []app.Task{}})
 		}
 
-		apps, _, err := inspect.Services(cmd.Context(), e, p, nil, true)
+		apps, err := inspect.Services(cmd.Context(), e, p, nil, true)
 		if err != nil {
 			return err
 		}

@@ -81,7 +81,7 @@ func (c *composeCmd) stats() *cobra.Command {
 		}
 
 		for {
-			apps, _, err := inspect.Services(ctx, e, p, only, true)
+			apps, err := inspect.Services(ctx, e, p, only, true)
 			if err != nil {
 				return err
 			}

@@ -46,7 +46,7 @@ func fullApp() app.App {
 		},
 		Scale: app.Scale{Instances: 3, StopGrace: app.Duration(time.Second), DrainTimeout: app.Duration(time.Hour), Restart: app.RestartNever,
 			StopBefore: []string{"cache"}, AutoRestoreData: true, PreSnapshot: hooks,
-			SleepAfter: app.Duration(time.Hour), SleepMode: app.SleepFreeze, SleepInFile: true, AllowOverlap: true, NoImpliedChecks: true},
+			SleepAfter: app.Duration(time.Hour), SleepMode: app.SleepFreeze, AllowOverlap: true, NoImpliedChecks: true},
 		Routing: app.Routing{Routes: []app.Route{{Host: "a"}, {Host: "b", Path: "/x", Port: 81}}, PortRoutes: []app.PortRoute{
 			{ExternalPort: 5432},
 		}, Aliases: []string{"site"}, Clients: []string{"blog"}, Networks: []string{"proxy"}, Addresses: []string{"172.20.0.3"},

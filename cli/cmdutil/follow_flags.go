@@ -65,7 +65,6 @@ func (f *FollowFlags) Change(before app.Follow) app.Follow {
 		after.Tags = app.FollowTag
 	}
 
-	after.InFile = before.InFile
 	if given("follow-window") {
 		after.Window = f.values.Window
 	}

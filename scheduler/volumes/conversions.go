@@ -15,6 +15,17 @@ func (s *State) Conversions(a *app.App) app.Conversions {
 // CheckConversions returns an app.ErrInvalid if a mounts the original of a converted directory, or would get an empty
 // volume in place of one. The error is app.ErrConflict if a would complete a conversion whose copy is out of date.
 func (s *State) CheckConversions(a *app.App) error {
+	if err := s.CheckConvertedVolumes(a); err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(a.Volumes, app.Volume.IsHostPath) {
+		return nil
+	}
+	return s.Conversions(a).Check(a)
+}
+
+// CheckConvertedVolumes is the part of CheckConversions that concerns the volumes, and not the originals.
+func (s *State) CheckConvertedVolumes(a *app.App) error {
 	for _, m := range a.Volumes {
 		if !app.IsConversionName(m.ComposeName) {
 			continue
@@ -22,7 +33,7 @@ func (s *State) CheckConversions(a *app.App) error {
 
 		key := m.Key(a.Name, 0)
 		v, exists := s.withKey(key, app.StoreChange{})
-		if err := v.CheckConverting(); err != nil && v.Converting.ToVolume {
+		if err := v.CheckConverting(); err != nil {
 			return err
 		}
 		if !exists {
@@ -30,23 +41,15 @@ func (s *State) CheckConversions(a *app.App) error {
 				"restore the volume, or deploy the Compose file again to use the directory", a.Name, key, m.ComposeName)
 		}
 	}
-
-	if !slices.ContainsFunc(a.Volumes, app.Volume.IsHostPath) {
-		return nil
-	}
-	return s.Conversions(a).Check(a)
+	return nil
 }
 
 // CheckHelper returns an app.ErrConflict if the task t would copy a directory into a volume that has restored data. The restore
-// may have happened after the client made its plan. A task that copies a volume into a directory is an app.ErrInvalid.
+// may have happened after the client made its plan.
 func (s *State) CheckHelper(t *app.Task) error {
-	key, converting, ok := t.Converts()
+	key, _, ok := t.Converts()
 	if !ok {
 		return nil
-	}
-	if !converting.ToVolume { // only an earlier version of ltc asks for that
-		return app.Invalid("Lattice no longer moves a volume into a directory: upgrade ltc, and copy the files with 'ltc volume export %s DIR'",
-			key)
 	}
 
 	if v, _ := s.withKey(key, app.StoreChange{}); v.HasRestoredData() {

@@ -7,13 +7,12 @@ import (
 	"lattice/app"
 )
 
-func TestHelpersOnlyCopyIntoVolumes(t *testing.T) {
-	for toVolume, want := range map[bool]error{true: nil, false: app.ErrInvalid} {
-		helper := app.Task{Name: "switch.shop"}
-		helper.App.Command = []string{app.HelperProgram}
-		helper.App.Volumes = []app.Volume{{Source: "data", Shared: true}, {Source: "/srv/db", ReadOnly: toVolume}}
-		if err := new(State).CheckHelper(&helper); !errors.Is(err, want) {
-			t.Errorf("to the volume: %t; got %v, want %v", toVolume, err, want)
+func TestAConvertedVolumeIsNotCreatedAgain(t *testing.T) {
+	for composeName, want := range map[string]error{"directory ./data": app.ErrInvalid, "shop_data": nil} {
+		db := app.App{Name: "db.shop"}
+		db.Volumes = []app.Volume{{Source: "data", Shared: true, ComposeName: composeName}}
+		if err := new(State).CheckConvertedVolumes(&db); !errors.Is(err, want) {
+			t.Errorf("%s: got %v, want %v", composeName, err, want)
 		}
 	}
 }

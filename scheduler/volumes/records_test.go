@@ -157,7 +157,7 @@ func report(t *testing.T, s *scheduler.Scheduler, cell string, volumes ...app.Re
 	}
 }
 
-// A Compose file's volume belonged to one instance in earlier versions. The next apply makes it a
+// A volume belongs to one instance of a plain app. A Compose file that takes the app over makes it a
 // volume of the project, with its data, and a rollback still finds it.
 func TestVolumesBecomeShared(t *testing.T) {
 	g := newFakeMembers(aliveCell("a", 1024), aliveCell("b", 1024))

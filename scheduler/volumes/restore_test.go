@@ -19,10 +19,6 @@ func TestRestoreDisturbsAConversion(t *testing.T) {
 			old:  app.Converting{Path: "/srv/db", ToVolume: true},
 			want: app.Converting{Path: "/srv/db", ToVolume: true, Writer: app.WrittenByRestore},
 		},
-		"to the directory": {
-			old:  app.Converting{Path: "/srv/db"},
-			want: app.Converting{Path: "/srv/db", Writer: app.WrittenByRestore},
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -48,33 +44,31 @@ func TestRestoreDisturbsAConversion(t *testing.T) {
 
 func TestUndoingARestoreDisturbsAConversion(t *testing.T) {
 	t.Parallel()
-	for _, toVolume := range []bool{true, false} {
-		r := newCopyRig(t, storetest.Open(t), "a")
-		vc := r.Volumes()
-		key := app.VolumeKey{Project: "shop", Name: "data"}
-		kept := app.StoredVolume{ID: app.NewGUID(), VolumeKey: key, Cell: "a", Directory: true}.SetAside(time.Now())
-		current := app.StoredVolume{ID: app.NewGUID(), VolumeKey: key, Cell: "a"}
-		current.Converting = app.Converting{Path: "/srv/db", ToVolume: toVolume}
-		if err := vc.AddRestored(asAdmin(t), []volumes.Restored{{StoredVolume: kept}, {StoredVolume: current}}); err != nil {
-			t.Fatal(err)
-		}
+	r := newCopyRig(t, storetest.Open(t), "a")
+	vc := r.Volumes()
+	key := app.VolumeKey{Project: "shop", Name: "data"}
+	kept := app.StoredVolume{ID: app.NewGUID(), VolumeKey: key, Cell: "a", Directory: true}.SetAside(time.Now())
+	current := app.StoredVolume{ID: app.NewGUID(), VolumeKey: key, Cell: "a"}
+	current.Converting = app.Converting{Path: "/srv/db", ToVolume: true}
+	if err := vc.AddRestored(asAdmin(t), []volumes.Restored{{StoredVolume: kept}, {StoredVolume: current}}); err != nil {
+		t.Fatal(err)
+	}
 
-		found := []app.ReportedVolume{{ID: kept.ID, VolumeKey: kept.VolumeKey}, {ID: current.ID, VolumeKey: key}}
-		if err := r.Report(wire.CellReport{Cell: "a", Volumes: found}); err != nil {
-			t.Fatal(err)
-		}
-		r.wait("the cell is known", func() bool { return !slices.ContainsFunc(vc.List(), app.VolumeStatus.IsLost) })
+	found := []app.ReportedVolume{{ID: kept.ID, VolumeKey: kept.VolumeKey}, {ID: current.ID, VolumeKey: key}}
+	if err := r.Report(wire.CellReport{Cell: "a", Volumes: found}); err != nil {
+		t.Fatal(err)
+	}
+	r.wait("the cell is known", func() bool { return !slices.ContainsFunc(vc.List(), app.VolumeStatus.IsLost) })
 
-		if err := vc.UndoRestore(asAdmin(t), []volumes.Swap{{Kept: kept, Current: current}}); err != nil {
-			t.Fatal(err)
-		}
+	if err := vc.UndoRestore(asAdmin(t), []volumes.Swap{{Kept: kept, Current: current}}); err != nil {
+		t.Fatal(err)
+	}
 
-		all := vc.List()
-		for _, id := range []string{kept.ID, current.ID} {
-			i := slices.IndexFunc(all, func(v app.VolumeStatus) bool { return v.ID == id })
-			if i < 0 || all[i].CheckConverting() == nil {
-				t.Errorf("to the volume: %t; the conversion of %s can still be completed: %+v", toVolume, id, all)
-			}
+	all := vc.List()
+	for _, id := range []string{kept.ID, current.ID} {
+		i := slices.IndexFunc(all, func(v app.VolumeStatus) bool { return v.ID == id })
+		if i < 0 || all[i].CheckConverting() == nil {
+			t.Errorf("the conversion of %s can still be completed: %+v", id, all)
 		}
 	}
 }

@@ -104,9 +104,9 @@ func testApplyDeploysAComposeProject(t *testing.T) {
 	if err := control.Down(ctx, e, source.ComposeProject{Name: "shop"}, control.DownOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	apps, tasks, err := inspect.Services(ctx, e, source.ComposeProject{Name: "shop"}, nil, true)
-	if err != nil || len(tasks) > 0 || slices.ContainsFunc(apps, func(s app.Status) bool { return len(s.Instances) > 0 }) {
-		t.Errorf("after Down: got %v, %v, %v, want nothing", apps, tasks, err)
+	apps, err := inspect.Services(ctx, e, source.ComposeProject{Name: "shop"}, nil, true)
+	if err != nil || slices.ContainsFunc(apps, func(s app.Status) bool { return len(s.Instances) > 0 }) {
+		t.Errorf("after Down: got %v, %v, want nothing", apps, err)
 	}
 }
 

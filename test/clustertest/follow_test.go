@@ -378,14 +378,14 @@ services:
 	f.Wait("web runs", func() bool { return f.Status("web.shop").RunningCount() == 1 })
 	process := f.Status("web.shop").Instances[0].GUID
 	db := f.release("db:1.1", "two")
-	f.mustFollow("db.shop", app.Follow{Tags: "1.x", InFile: true})
+	f.mustFollow("db.shop", app.Follow{Tags: "1.x"})
 	f.waitRuns("db.shop", db)
 	f.Wait("web restarts with db", func() bool {
 		s := f.Status("web.shop")
 		return s.RunningCount() == 1 && s.Instances[0].GUID != process
 	})
 
-	again := app.Follow{Tags: "tag", InFile: true}
+	again := app.Follow{Tags: "tag"}
 	web := f.release("web:1", "two")
 	f.mustFollow("web.shop", again)
 	f.waitRuns("web.shop", web)
