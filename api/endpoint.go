@@ -83,6 +83,8 @@ type Param struct {
 	Name string
 	Type reflect.Type
 	Text string
+
+	Since app.PeerProtocol // a change with this query parameter needs such a brain; 0: any that is supported
 }
 
 // The places of a Param.
@@ -92,7 +94,15 @@ const (
 	InResponse = "response" // a header of the response
 )
 
-func param[T any](in, name, text string) Param { return Param{in, name, reflect.TypeFor[T](), text} }
+func param[T any](in, name, text string) Param {
+	return Param{In: in, Name: name, Type: reflect.TypeFor[T](), Text: text}
+}
+
+// since sets p.Since.
+func (p Param) since(protocol app.PeerProtocol) Param {
+	p.Since = protocol
+	return p
+}
 
 // Param returns the declaration of a query parameter or header.
 func (o *Operation) Param(in, name string) (Param, bool) {
@@ -122,6 +132,7 @@ type Endpoint[In, Out any] struct {
 type Target struct {
 	*Operation
 	DryRun bool
+	Since  app.PeerProtocol // the request needs such a brain; 0: any that is supported
 
 	args  []string
 	query url.Values
@@ -168,6 +179,12 @@ func dryRunOf[Plan, In, Out any](e Endpoint[In, Out]) Endpoint[In, Plan] {
 	return Endpoint[In, Plan]{Target: e.With(dryRunParam.Name, true).Target, Subjects: e.Subjects}
 }
 
+// Needing returns e for a request that needs at least a protocol. New fields in a body don't count: an older brain calls them malformed.
+func (e Endpoint[In, Out]) Needing(protocol app.PeerProtocol) Endpoint[In, Out] {
+	e.Since = max(e.Since, protocol)
+	return e
+}
+
 // naming sets e.Subjects.
 func (e Endpoint[In, Out]) naming(subjects func(In) Subjects) Endpoint[In, Out] {
 	e.Subjects = subjects
@@ -197,6 +214,9 @@ func (e Endpoint[In, Out]) At(args ...string) Endpoint[In, Out] {
 // e doesn't declare the parameter.
 func (e Endpoint[In, Out]) With(name string, value any) Endpoint[In, Out] {
 	e.query = e.queryWith(name, value)
+	if p, _ := e.Param(InQuery, name); len(e.query[name]) > 0 {
+		return e.Needing(p.Since)
+	}
 	return e
 }
 

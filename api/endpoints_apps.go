@@ -382,7 +382,8 @@ var (
 			param[string](InQuery, "database", "The database in the server. The default is the one that the app's variables name."),
 			param[int](InQuery, "index", "The instance's index. The default is any running instance."),
 			param[bool](InQuery, "undo", "Ignore the body, and return to the data that the last import has replaced."),
-			param[bool](InQuery, "inexact", "Accept that the engine reads some values differently, such as coordinates from MySQL."),
+			param[bool](InQuery, "inexact", "Accept that the engine reads some values differently, such as coordinates from MySQL.").
+				since(Protocol8),
 		},
 	})
 	BindService = declare[BindingRequest, BindingResult]("secrets.bindService", "PUT /apps/:name/services/:service", Operation{

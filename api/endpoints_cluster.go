@@ -205,7 +205,7 @@ var (
 		Summary: "Change a project's settings",
 		Returns: "The project.",
 	})
-	DryRunChangeProject = dryRunOf[ProjectChangePlan](ChangeProject)
+	DryRunChangeProject = dryRunOf[ProjectChangePlan](ChangeProject).Needing(Protocol8)
 
 	SetProjectFollow = declare[app.Follow, app.Project]("cluster.setProjectFollow", "PUT /projects/:name/follow", Operation{
 		Role:    Editors,

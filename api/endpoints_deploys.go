@@ -39,15 +39,18 @@ var (
 			param[bool](InQuery, "compose", "The files are a Compose project, which gets a project of its own unless `name` has one."),
 			param[bool](InQuery, "rehearse", "Try the deploy on a fork first. The default is the project's setting."),
 			param[bool](InQuery, "reset", "Undo the settings that were made by hand."),
-			param[[]string](InQuery, "select", "path=DIR, file=FILE, profile=NAME or target=STAGE: what to deploy, from now on."),
-			param[[]string](InQuery, "leave_data", "A directory or volume whose data the services may go on without. It isn't deleted."),
+			param[[]string](InQuery, "select", "path=DIR, file=FILE, profile=NAME or target=STAGE: what to deploy, from now on.").
+				since(Protocol8),
+			param[[]string](InQuery, "leave_data", "A directory or volume whose data the services may go on without. It isn't deleted.").
+				since(Protocol8),
 			param[string](InQuery, "commit", "The full hash of the commit that is checked out in the directory."),
 			param[string](InQuery, "subject", "The first line of that commit's message."),
 			param[bool](InQuery, "modified", "The directory has uncommitted changes."),
-			param[int](InQuery, "commit_time", "When that commit was made, in seconds since 1970."),
-			param[string](InQuery, "origin", "The last part of the URL of the Git remote origin."),
-			param[string](InQuery, "path", "Where the directory is in its repository."),
-			param[[]string](InQuery, "ignored_env", "A variable in a .env that is left out. The deploy stops if it needs that one."),
+			param[int](InQuery, "commit_time", "When that commit was made, in seconds since 1970.").since(Protocol8),
+			param[string](InQuery, "origin", "The last part of the URL of the Git remote origin.").since(Protocol8),
+			param[string](InQuery, "path", "Where the directory is in its repository.").since(Protocol8),
+			param[[]string](InQuery, "ignored_env", "A variable in a .env that is left out. The deploy stops if it needs that one.").
+				since(Protocol8),
 			param[string](InQuery, "branch", "Refuse the deploy unless the project is the preview of this branch."),
 			param[[]string](InQuery, "image", "APP=IMAGE: give an app of a preview this image instead of the one in the files."),
 			param[bool](InQuery, "no_files", "Ignore the files, and only change the images of a preview's apps."),
@@ -197,7 +200,9 @@ var (
 		Scope:   ByProject,
 		Summary: "Add or replace a project's repository. It fails unless the branch can be read.",
 		Returns: "The repository. Its deploy goes on in the background.",
-		Params:  []Param{param[bool](InQuery, "new_project", "Refuse the request if the project has more than databases and variables.")},
+		Params: []Param{
+			param[bool](InQuery, "new_project", "Refuse the request if the project has more than databases and variables.").since(Protocol8),
+		},
 	})
 	DryRunSetRepository = dryRunOf[app.DeployPlan](SetRepository)
 

@@ -10,8 +10,8 @@ import (
 // comes at its end, has it in the request.
 const OperationHeader = "Lattice-Operation"
 
-// DetachHeader, with the value true, says that a client cancels operations by their IDs, and knows OutputLine. Without it, an operation
-// ends when its client disconnects, which is how 'ltc' of version 0.3.0 cancels.
+// DetachHeader, with the value true, says that a client knows OutputLine. A brain of version 0.4.0 also needs it to go on with an
+// operation whose client has left.
 const DetachHeader = "Lattice-Detach"
 
 // An OutputLine is a line of an operation's output. It can come before any other value in the stream of a request that runs one.
@@ -25,8 +25,8 @@ var (
 		Role:  Viewers,
 		Scope: ByFilter,
 		Summary: "List the operations, such as deploys, backups and restores. A request that starts one responds with its ID in the header " +
-			"`Lattice-Operation`. If the request has the header `Lattice-Detach: true`, the operation goes on without its connection, " +
-			"and its stream can have additional lines with the single field `output_line`.",
+			"`Lattice-Operation`. The operation goes on without its connection. If the request has the header `Lattice-Detach: true`, " +
+			"its stream can have additional lines with the single field `output_line`.",
 		Returns: "The open operations and the last ones that have ended, newest first, without their output.",
 	}).filtered(func(who app.Principal, all []app.Operation) []app.Operation {
 		return slices.DeleteFunc(slices.Clone(all), func(o app.Operation) bool { return !o.IsVisibleTo(who) })

@@ -40,7 +40,9 @@ var (
 		Scope:   ByVolume,
 		Summary: "Delete a volume, and keep its data for up to seven days. The error is `conflict` while an instance uses it.",
 		Returns: "The volume is gone, and its name is free.",
-		Params:  []Param{param[bool](InQuery, "purge", "Delete the data for good. This also works for a volume that is already deleted.")},
+		Params: []Param{
+			param[bool](InQuery, "purge", "Delete the data for good. This also works for a volume that is already deleted.").since(Protocol8),
+		},
 	})
 	BackUpVolume = declare[VolumeBackupRequest, app.VolumeProgress]("volumes.backUpVolume", "POST /volumes/:id/backup", Operation{
 		Role:     Editors,

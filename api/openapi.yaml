@@ -30,6 +30,9 @@ info:
     Any request other than a GET is refused with the code `invalid` if it has a query parameter that its operation
     doesn't list. That includes `dry_run`.
 
+    Responses have the brain's protocol number in the header `Lattice-Protocol`. A client may send the number that it was
+    written for in the same header, and gets the code `conflict` if the brain no longer supports that.
+
     ## Streams
 
     A response of type `application/x-ndjson` is a stream with one JSON value per line, and its schema describes one
@@ -4204,7 +4207,7 @@ paths:
       operationId: listOperations
       summary: List the operations, such as deploys, backups and restores
       description: |-
-        A request that starts one responds with its ID in the header `Lattice-Operation`. If the request has the header `Lattice-Detach: true`, the operation goes on without its connection, and its stream can have additional lines with the single field `output_line`.
+        A request that starts one responds with its ID in the header `Lattice-Operation`. The operation goes on without its connection. If the request has the header `Lattice-Detach: true`, its stream can have additional lines with the single field `output_line`.
 
         For viewers, editors and admins.
       x-role: viewer

@@ -291,7 +291,7 @@ func TestSecretsAreNotLogged(t *testing.T) {
 		}
 	}
 
-	if strings.Count(text, "level=DEBUG msg=request ") != 4 {
+	if strings.Count(text, "path=/api/v1/apps status=") != 4 {
 		t.Errorf("not every request is in the log:\n%s", text)
 	}
 }

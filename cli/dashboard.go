@@ -22,7 +22,6 @@ import (
 
 	"lattice/api"
 	"lattice/api/client"
-	"lattice/app"
 	"lattice/cli/cmdutil"
 	"lattice/internal/proxybody"
 )
@@ -161,7 +160,7 @@ func (a *sessionAliases) hide(resp *http.Response) error {
 	}
 	token, ok := session["token"].(string)
 	if !ok {
-		return app.TooOld("the brain") // its session is in a cookie, which apps can receive
+		return errors.New("its response to the login has no token")
 	}
 
 	alias := rand.Text()

@@ -244,7 +244,7 @@ func (l *login) finish(ctx context.Context) error {
 	}
 
 	l.st.Success(l.name, "Logged in to %s as %s.", l.target.URL, nameAndRights(who))
-	warnSkew(l.st, info.Version)
+	warnSkew(l.st, info)
 	return nil
 }
 

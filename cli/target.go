@@ -190,7 +190,7 @@ func setTarget(cmd *cobra.Command, st *cmdutil.Streams, name, address string, f 
 			who.Name, strings.Join(who.Projects, ", "), cmp.Or(t.Project, app.DefaultProject))
 	}
 
-	warnSkew(st, info.Version)
+	warnSkew(st, info)
 	return nil
 }
 

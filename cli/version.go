@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"lattice/api"
+	"lattice/app"
 	"lattice/cli/cmdutil"
 
 	"github.com/spf13/cobra"
@@ -25,11 +27,11 @@ func newVersion(st *cmdutil.Streams) *cobra.Command {
 			Client string `json:"client"`
 			Server string `json:"server,omitempty"`
 		}{Client: cmdutil.CurrentVersion()}
+		var info api.Info
 		b, err := cmdutil.Client()
 		if err == nil {
-			info, askErr := b.Info(cmd.Context())
+			info, err = b.Info(cmd.Context())
 			v.Server = info.Version
-			err = askErr
 		}
 
 		switch {
@@ -48,7 +50,7 @@ func newVersion(st *cmdutil.Streams) *cobra.Command {
 
 		switch {
 		case err == nil:
-			warnSkew(st, v.Server)
+			warnSkew(st, info)
 		case errors.Is(err, cmdutil.ErrNoTarget): // the client's version is still useful
 			st.Info("You aren't logged in to any cluster.")
 			return nil
@@ -58,9 +60,16 @@ func newVersion(st *cmdutil.Streams) *cobra.Command {
 	return cmd
 }
 
-// warnSkew warns if the brain's version differs from this program's.
-func warnSkew(st *cmdutil.Streams, server string) {
-	if client := cmdutil.CurrentVersion(); client != server {
-		st.Warn("%s is version %s, but the brain is %s: '%s sync' updates this program", st.Program, client, server, st.Program)
+// warnSkew warns if the brain's version differs from this program's, and says which of them to upgrade.
+func warnSkew(st *cmdutil.Streams, brain api.Info) {
+	own := cmdutil.CurrentVersion()
+	if own == brain.Version {
+		return
 	}
+
+	advice := "'" + st.Program + " sync' updates this program"
+	if brain.Protocol.Lacks(app.CurrentProtocol) {
+		advice = "upgrade the brain"
+	}
+	st.Warn("%s is version %s, but the brain is %s: %s", st.Program, own, brain.Version, advice)
 }

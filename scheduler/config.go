@@ -42,9 +42,6 @@ type Config struct {
 	// must announce changes. The function must return quickly. Nil means always false.
 	SeenDead func(cell string) bool
 
-	// Brains returns the brains with their protocols, if there are several. It must be quick, and must not call the Scheduler.
-	Brains func() []app.Brain
-
 	// OnlyBrain returns the name of the brain if the cluster has no other, or else "". It must be quick, and must not call
 	// the Scheduler. Nil means always "".
 	OnlyBrain func() string

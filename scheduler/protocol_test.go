@@ -1,14 +1,11 @@
 package scheduler_test
 
 import (
-	"errors"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"lattice/app"
-	"lattice/scheduler"
 	"lattice/store/storetest"
 )
 
@@ -16,31 +13,6 @@ func cellWith(id string, p app.PeerProtocol) app.Cell {
 	c := aliveCell(id, 4096)
 	c.Protocol = p
 	return c
-}
-
-func TestChangesWaitForAnUnsupportedBrain(t *testing.T) {
-	ctx := asAdmin(t)
-	var protocol atomic.Int32
-	protocol.Store(int32(app.UnnumberedProtocol))
-	s := startWith(t, scheduler.Config{
-		Store: storetest.Open(t), Members: newFakeMembers(aliveCell("a", 4096)).Get,
-		Brains: func() []app.Brain {
-			return []app.Brain{{Name: "a"}, {Name: "b", Protocol: app.PeerProtocol(protocol.Load())}}
-		},
-	})
-
-	_, appErr := s.Create(ctx, webApp(1))
-	forkErr := s.AddFork(app.Project{Name: "staging", Fork: &app.Fork{Parent: "shop", State: app.ForkReady}}, nil)
-	for _, err := range []error{appErr, forkErr} {
-		if !errors.Is(err, app.ErrConflict) || !strings.Contains(err.Error(), "brain b") {
-			t.Errorf("got %v, want advice to upgrade brain b", err)
-		}
-	}
-
-	protocol.Store(int32(app.OldestProtocol))
-	if _, err := s.Create(ctx, webApp(1)); err != nil {
-		t.Errorf("after the upgrade: %v", err)
-	}
 }
 
 func TestUnsupportedCellGetsNothing(t *testing.T) {

@@ -20,9 +20,6 @@ import (
 func (s *Scheduler) admit(c app.StoreChange) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.checkProtocol(c); err != nil {
-		return err
-	}
 	if err := s.checkForks(c); err != nil {
 		return err
 	}

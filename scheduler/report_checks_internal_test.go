@@ -203,7 +203,7 @@ func FuzzReports(f *testing.F) {
 			report.Cell = "b"
 			r.send(report)
 
-			byApp, _ := r.Usage()
+			byApp := r.Usage()
 			_, err := json.Marshal([]any{r.Statuses(), r.Cells(), r.Volumes().List(), r.Tasks(), r.Strays(), r.CellProblems(), byApp, r.events})
 			r.must(err)
 			if v := maps.Collect(r.volumes.All())[bankVolume]; v.Cell != "a" || v.Epoch != 1 || !reflect.DeepEqual(r.instances("db.bank"), bank) {

@@ -281,13 +281,12 @@ func (s *Scheduler) InstanceCounts() map[string]app.InstanceCount {
 	return counts
 }
 
-// Usage returns the total resource usage of instances, for every app and for every cell that runs instances.
-func (s *Scheduler) Usage() (byApp, byCell map[string]app.InstanceUsage) {
+// Usage returns the total resource usage of instances, for every app.
+func (s *Scheduler) Usage() map[string]app.InstanceUsage {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	byApp = make(map[string]app.InstanceUsage, len(s.apps))
-	byCell = make(map[string]app.InstanceUsage, len(s.reports))
+	byApp := make(map[string]app.InstanceUsage, len(s.apps))
 	for name := range s.apps {
 		byApp[name] = app.InstanceUsage{}
 	}
@@ -300,15 +299,15 @@ func (s *Scheduler) Usage() (byApp, byCell map[string]app.InstanceUsage) {
 		}
 	}
 
-	for cell, r := range s.reports {
+	for _, r := range s.reports {
 		for i := range r.Instances {
 			in := &r.Instances[i]
 			if sum, known := byApp[in.App]; known && !in.Stray && in.Task == nil {
-				byApp[in.App], byCell[cell] = add(sum, in), add(byCell[cell], in)
+				byApp[in.App] = add(sum, in)
 			}
 		}
 	}
-	return byApp, byCell
+	return byApp
 }
 
 // AppStatuses returns the status of every app by name. Unlike Statuses, AppStatuses doesn't look at instances.

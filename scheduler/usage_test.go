@@ -47,9 +47,9 @@ func TestUsageReports(t *testing.T) {
 		t.Errorf("instances: %+v", st.Instances)
 	}
 
-	byApp, byCell := s.Usage()
-	if want := (app.InstanceUsage{MemoryBytes: 15, CPUPercent: 1, DiskBytes: 7}); byApp["web"] != want || byCell["a"] != want {
-		t.Errorf("sums: %v and %v, want %v", byApp, byCell, want)
+	byApp := s.Usage()
+	if want := (app.InstanceUsage{MemoryBytes: 15, CPUPercent: 1, DiskBytes: 7}); byApp["web"] != want {
+		t.Errorf("sums: %v, want %v", byApp, want)
 	}
 }
 

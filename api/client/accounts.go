@@ -3,7 +3,7 @@ package client
 import (
 	"context"
 	"errors"
-	"strings"
+	"fmt"
 
 	"lattice/api"
 	"lattice/app"
@@ -19,13 +19,13 @@ func (c *Client) AcceptInvitation(ctx context.Context, r api.Acceptance) (api.Ne
 	return c.call(ctx, api.AcceptInvitation, r)
 }
 
-// LogInWithPassword returns a token for a user. The client needs no token. The error is ErrConflict if the brain is too old for that.
+// LogInWithPassword returns a token for a user. The client needs no token.
 func (c *Client) LogInWithPassword(ctx context.Context, r api.PasswordLogin) (api.LoginToken, error) {
 	given, err := c.call(ctx, api.LogInWithPassword, r)
 
-	// Version 0.3.0 answers an unknown path with the status and code of a wrong password, so only its message tells them apart.
-	if errors.Is(err, app.ErrUnauthorized) && strings.HasPrefix(err.Error(), "missing token") {
-		err = app.Conflict("the brain at %s is too old to take a password from ltc: use a token, or upgrade it", c.URL())
+	// Without a token, nobody can ask a brain that names no protocol. One that is too old answers as for a wrong password.
+	if errors.Is(err, app.ErrUnauthorized) && c.protocol.Load() == 0 {
+		err = fmt.Errorf("%w\nIf the brain has a version before %s, upgrade the brain", err, app.OldestVersion)
 	}
 	return given, err
 }

@@ -147,9 +147,6 @@ func (c *Client) ChangeProject(ctx context.Context, name string, change api.Proj
 
 // DryRunChangeProject returns the predicted effect of ChangeProject.
 func (c *Client) DryRunChangeProject(ctx context.Context, name string, change api.ProjectChange) (api.ProjectChangePlan, error) {
-	if err := c.CheckProtocol(ctx); err != nil { // an unsupported brain would make the change
-		return api.ProjectChangePlan{}, err
-	}
 	return c.call(ctx, api.DryRunChangeProject.At(name), change)
 }
 

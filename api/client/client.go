@@ -109,7 +109,7 @@ type Client struct {
 
 	reported atomic.Value // wire.CellReport.Checksum of the last report
 
-	isSupported atomic.Bool // see CheckProtocol
+	protocol atomic.Int64 // the brain's app.PeerProtocol; 0: not known yet
 }
 
 // New returns a client, without connecting yet.
@@ -230,6 +230,10 @@ func (c *Client) exchange(ctx context.Context, to api.Target, in, out any) error
 
 // do sends a request and returns the response if its status is 2xx. in is the endpoint's input, or an io.Reader if that isn't JSON.
 func (c *Client) do(ctx context.Context, to api.Target, in any) (*http.Response, error) {
+	if err := c.checkBeforeRequest(ctx, to); err != nil {
+		return nil, err
+	}
+
 	body, _ := in.(io.Reader)
 	if to.Consumes == api.JSON {
 		encoded, err := json.Marshal(in)
@@ -243,6 +247,7 @@ func (c *Client) do(ctx context.Context, to api.Target, in any) (*http.Response,
 	if err != nil {
 		return nil, fmt.Errorf("create request: %w", err)
 	}
+	api.SetProtocol(req.Header)
 	if to.Consumes != "" {
 		req.Header.Set("Content-Type", to.Consumes)
 	}
@@ -268,12 +273,16 @@ func (c *Client) do(ctx context.Context, to api.Target, in any) (*http.Response,
 	if err != nil {
 		return nil, c.networkError(ctx, err)
 	}
-	if resp.StatusCode/100 == 2 {
-		return resp, nil
-	}
-	defer resp.Body.Close()
 
-	return nil, c.explainRefusal(ctx, to, c.responseError(resp))
+	var refusal error
+	if resp.StatusCode/100 != 2 {
+		refusal = c.responseError(resp)
+	}
+	if err := c.checkAfterResponse(ctx, to, resp.Header, refusal); err != nil {
+		resp.Body.Close()
+		return nil, err
+	}
+	return resp, nil
 }
 
 // maxJSONRecord limits the TLS records of JSON requests, in bytes. For as long as a connection is open,

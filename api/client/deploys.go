@@ -88,11 +88,7 @@ func (c *Client) ReserveRelease(ctx context.Context, r app.ReleaseReservation, c
 		}
 	}()
 
-	err := <-result
-	if errors.Is(err, api.ErrMethodNotAllowed) { // a brain of version 0.3.0 has no reservations
-		return nil
-	}
-	return err
+	return <-result
 }
 
 // ReserveEdit returns once no other operation changes the project of an app, and keeps it that way until end is called. Read the app
@@ -112,14 +108,7 @@ func (c *Client) ReserveEdit(ctx context.Context, name string) (editing context.
 
 // BeginRelease begins a release whose changes the caller makes with app.WithReleaseKey. The result is zero if no release is needed.
 func (c *Client) BeginRelease(ctx context.Context, r app.ReleaseRequest) (app.Release, error) {
-	d, err := c.call(ctx, api.BeginRelease, r)
-	if !errors.Is(err, api.ErrMalformed) {
-		return d, err
-	}
-
-	r.Migrations = nil // a brain of version 0.3.0 knows none of these fields
-	r.Converting = nil
-	r.Checkout = app.Checkout{}
+	r.Checkout = c.checkoutFor(ctx, r.Checkout)
 	return c.call(ctx, api.BeginRelease, r)
 }
 

@@ -139,7 +139,7 @@ func (c *Client) cancelOnceBegun(following context.Context, begun <-chan string)
 	case id = <-begun:
 	case <-ctx.Done():
 	}
-	if id == "" { // a brain of version 0.3.0 cancels the work when its client leaves
+	if id == "" {
 		return
 	}
 

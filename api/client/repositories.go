@@ -37,9 +37,6 @@ func (c *Client) SyncRepository(ctx context.Context, project string, force bool)
 
 // ResetToRepository is SyncRepository with force, for a deploy that also undoes the settings made by hand.
 func (c *Client) ResetToRepository(ctx context.Context, project string) (app.RepositoryStatus, error) {
-	if err := c.CheckProtocol(ctx); err != nil {
-		return app.RepositoryStatus{}, err
-	}
 	return c.call(ctx, api.SyncRepository.At(project).With("reset", true), nil)
 }
 

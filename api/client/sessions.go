@@ -51,6 +51,7 @@ func (c *Client) dialSession(ctx context.Context, to api.Target) (sessions.Conn,
 	defer cancel()
 
 	header := http.Header{}
+	api.SetProtocol(header)
 	if c.token != "" {
 		header.Set("Authorization", "Bearer "+c.token)
 	}

@@ -21,7 +21,11 @@ func (c *Client) Settings(ctx context.Context) (api.Settings, error) {
 
 // ChangeSettings changes some settings, and returns all of them once they are in force.
 func (c *Client) ChangeSettings(ctx context.Context, changes api.Settings) (api.Settings, error) {
-	want, err := c.call(ctx, api.ChangeSettings, changes)
+	e := api.ChangeSettings
+	if _, hasBind := changes["bind"]; hasBind {
+		e = e.Needing(api.Protocol8)
+	}
+	want, err := c.call(ctx, e, changes)
 	if err != nil {
 		return nil, err
 	}

@@ -19,9 +19,12 @@ func (c *Client) UploadDeploy(ctx context.Context, r api.DeployUpload, write fun
 	if r.Rehearse != nil {
 		e = e.With("rehearse", strconv.FormatBool(*r.Rehearse))
 	}
-	if r.Checkout.Commit != "" {
-		e = e.With("commit", r.Checkout.Commit).With("subject", r.Checkout.Subject).With("modified", r.Checkout.Modified)
-		e = e.With("commit_time", strconv.FormatInt(r.Checkout.CommitTime, 10)).With("origin", r.Checkout.Origin).With("path", r.Checkout.Path)
+	checkout := c.checkoutFor(ctx, r.Checkout)
+	if checkout.Commit != "" {
+		e = e.With("commit", checkout.Commit).With("subject", checkout.Subject).With("modified", checkout.Modified)
+	}
+	if checkout.CommitTime != 0 || checkout.Origin != "" || checkout.Path != "" {
+		e = e.With("commit_time", checkout.CommitTime).With("origin", checkout.Origin).With("path", checkout.Path)
 	}
 	e = e.With("ignored_env", r.IgnoredEnv).With("select", r.Select.Options()).With("leave_data", r.LeaveData)
 	if r.Branch != "" {

@@ -29,17 +29,11 @@ func (c *Client) RemoveUser(ctx context.Context, name string) error {
 
 // DryRunChangeUser returns the predicted effect of ChangeUser.
 func (c *Client) DryRunChangeUser(ctx context.Context, name string, r api.UserChange) (api.NewUser, error) {
-	if err := c.CheckProtocol(ctx); err != nil { // an unsupported brain would make the change
-		return api.NewUser{}, err
-	}
 	return c.call(ctx, api.DryRunChangeUser.At(name), r)
 }
 
 // DryRunRemoveUser returns the predicted effect of RemoveUser.
 func (c *Client) DryRunRemoveUser(ctx context.Context, name string) (api.RemovedUser, error) {
-	if err := c.CheckProtocol(ctx); err != nil { // an unsupported brain would make the change
-		return api.RemovedUser{}, err
-	}
 	return c.call(ctx, api.DryRunRemoveUser.At(name), nil)
 }
 

@@ -162,7 +162,7 @@ func (s *server) executeRelease(c *gin.Context, p app.ReleasePlan) {
 		return
 	}
 
-	permitted, stop := s.operationContext(c, true)
+	permitted, stop := s.operationContext(c)
 	defer stop()
 	s.stream(c, func(watched context.Context, out *stream) error {
 		return execution.Run(permitted, watched, func(v any) { _ = send(out, v) }) // if it fails, watched ends

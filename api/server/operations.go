@@ -52,14 +52,14 @@ func longRunning[In, Out any](e api.Endpoint[In, Out], prepare func(*gin.Context
 
 		named := s.findVolumes(w.volumes)
 		var follower atomic.Pointer[stream]
-		readsOutput := isDetached(c) // other operations can print to this one, even after c is gone
+		readsOutput := c.GetHeader(api.DetachHeader) == "true" // other operations can print to this one, even after c is gone
 		w.Print = func(line string) {
 			if out := follower.Load(); out != nil && readsOutput {
 				_ = send(out, api.OutputLine{Line: line}) // the client may have left
 			}
 		}
 
-		ctx, stop := s.operationContext(c, isDetached(c))
+		ctx, stop := s.operationContext(c)
 		defer stop()
 		op, err := s.beginOperation(ctx, c, w.Spec)
 		if err != nil {
@@ -101,15 +101,10 @@ func (s *server) findVolumes(ids []string) []app.VolumeStatus {
 	return slices.DeleteFunc(slices.Clone(s.cfg.Volumes.List()), isOther)
 }
 
-// operationContext returns the context for a request's operation. It ends when the caller loses access or the server stops, and unless
-// outlastsClient is set, when the client disconnects.
-func (s *server) operationContext(c *gin.Context, outlastsClient bool) (ctx context.Context, stop func()) {
-	ctx = c.Request.Context()
-	if outlastsClient {
-		ctx = context.WithoutCancel(ctx)
-	}
-
-	ctx, cancel := context.WithCancelCause(ctx)
+// operationContext returns the context for a request's operation. It outlasts the client's connection, and ends when the caller loses
+// access or the server stops.
+func (s *server) operationContext(c *gin.Context) (ctx context.Context, stop func()) {
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(c.Request.Context()))
 	caller := callerContext(c)
 	forgetCaller := context.AfterFunc(caller, func() { cancel(context.Cause(caller)) })
 	forgetServer := context.AfterFunc(s.cfg.Done, func() { cancel(errStopping) })
@@ -119,8 +114,6 @@ func (s *server) operationContext(c *gin.Context, outlastsClient bool) (ctx cont
 		cancel(nil)
 	}
 }
-
-func isDetached(c *gin.Context) bool { return c.GetHeader(api.DetachHeader) == "true" }
 
 // beginOperation begins the operation of a request, and names it in the response.
 func (s *server) beginOperation(ctx context.Context, c *gin.Context, spec operations.Spec) (*operations.Op, error) {

@@ -171,7 +171,7 @@ func (s *server) newEngine() *gin.Engine {
 	e := gin.New()
 	e.RedirectTrailingSlash = false
 	e.HandleMethodNotAllowed = true
-	e.Use(s.logAndRecover, s.authorize, s.limit)
+	e.Use(s.logAndRecover, s.checkProtocol, s.authorize, s.limit)
 	e.NoRoute(func(c *gin.Context) {
 		s.respondError(c, api.Errorf(app.ErrNotFound, "unknown API path %.200q", c.Request.URL.Path))
 	})
@@ -190,6 +190,14 @@ func (s *server) newEngine() *gin.Engine {
 		e.Handle(r.Method, r.Pattern, func(c *gin.Context) { s.serve(c, r, dryRuns[r.Operation]) })
 	}
 	return e
+}
+
+// checkProtocol names the brain's protocol in the response, and refuses a client that names one which is too old.
+func (s *server) checkProtocol(c *gin.Context) {
+	api.SetProtocol(c.Writer.Header())
+	if !api.ProtocolOf(c.Request.Header).IsSupported() {
+		s.respondError(c, app.Conflict("this ltc is too old for the brain, which has version %s: upgrade ltc", s.cfg.Info.Version))
+	}
 }
 
 // logAndRecover logs every request and responds with an error if its handler

@@ -83,7 +83,7 @@ func (s *server) importVolume(c *gin.Context) (app.VolumeProgress, error) {
 
 	body := archiveOf(c)
 	return inTurn(c, &s.limits.imports, func(context.Context) (result app.VolumeProgress, err error) {
-		ctx, stop := s.operationContext(c, id != "") // while the archive is arriving, a lost connection still fails the read
+		ctx, stop := s.operationContext(c) // while the archive is arriving, a lost connection still fails the read
 		defer stop()
 
 		spec := onVolumeKeys(app.OperationImport, key)

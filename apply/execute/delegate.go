@@ -48,9 +48,7 @@ func (c *convergence) delegate(ctx context.Context) (o outcome, isDelegated bool
 	shown.close()
 
 	if errors.Is(err, app.ErrInvalid) || errors.Is(err, api.ErrTooManyRequests) {
-		if !errors.Is(err, api.ErrMethodNotAllowed) { // a brain of version 0.3.0 carries out no plans
-			c.Progress.Warn("keep this command running, because the brain can't take over its plan: %v", err)
-		}
+		c.Progress.Warn("keep this command running, because the brain can't take over its plan: %v", err)
 		return outcome{}, false
 	}
 

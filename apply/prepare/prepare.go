@@ -40,9 +40,6 @@ func FilesWith(
 	if err != nil {
 		return nil, err
 	}
-	if err := e.Brain.CheckProtocol(ctx); err != nil {
-		return nil, err
-	}
 	if err := f.CheckHasApp(state); err != nil {
 		return nil, err
 	}

@@ -59,7 +59,11 @@ volume that another service still has. The next 'up' starts with empty volumes, 
 		}
 
 		if o.Volumes {
-			defer c.st.WatchDeletions(cmd.Context(), e.Brain, p.Name)()
+			noteKept, err := c.st.WatchDeletions(cmd.Context(), e.Brain, p.Name)
+			if err != nil {
+				return err
+			}
+			defer noteKept()
 		}
 		if err := control.Down(cmd.Context(), e, p, o); err != nil || *rmi == "" || c.dryRun {
 			return err

@@ -167,7 +167,11 @@ always kept. Anonymous ones are kept unless --volumes is given, but no new conta
 			return nil
 		}
 		if *volumes {
-			defer c.st.WatchDeletions(ctx, e.Brain, p.Name)()
+			noteKept, err := c.st.WatchDeletions(ctx, e.Brain, p.Name)
+			if err != nil {
+				return err
+			}
+			defer noteKept()
 		}
 		return control.RemoveServices(ctx, e, stopped, nil, *volumes)
 	})

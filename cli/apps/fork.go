@@ -309,7 +309,11 @@ data is kept for seven days: see 'volume kept'.`,
 				return err
 			}
 		}
-		defer st.WatchDeletions(ctx, c, f.Name)()
+		noteKept, err := st.WatchDeletions(ctx, c, f.Name)
+		if err != nil {
+			return err
+		}
+		defer noteKept()
 		if _, err := c.RefreshFork(ctx, f.Name, source); err != nil {
 			return err
 		}
@@ -347,7 +351,11 @@ ordinary project with the parent's directories and connections.`,
 				return err
 			}
 		}
-		defer st.WatchDeletions(ctx, c, names...)()
+		noteKept, err := st.WatchDeletions(ctx, c, names...)
+		if err != nil {
+			return err
+		}
+		defer noteKept()
 		return removeForks(ctx, st, c, names)
 	})
 	return cmd

@@ -45,9 +45,6 @@ func newOperationList(st *cmdutil.Streams) *cobra.Command {
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 		all, err := c.Operations(ctx)
-		if errors.Is(err, app.ErrNotFound) {
-			return errors.New("the brain is too old to have operations: upgrade it, or see 'ltc releases'")
-		}
 		if err != nil {
 			return fmt.Errorf("list the operations: %w", err)
 		}

@@ -146,7 +146,11 @@ with its data. The command says how to delete them.`,
 		}
 
 		if *volumes {
-			defer st.WatchDeletions(ctx, e.Brain, p.Name)()
+			noteKept, err := st.WatchDeletions(ctx, e.Brain, p.Name)
+			if err != nil {
+				return err
+			}
+			defer noteKept()
 		}
 
 		var removal api.ProjectRemoval

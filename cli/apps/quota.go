@@ -106,7 +106,8 @@ func changeQuota(ctx context.Context, st *cmdutil.Streams, c *client.Client, pro
 	var plan api.ProjectChangePlan
 	var err error
 	if q.Volumes != nil || q.VolumeMB != nil {
-		if plan, err = c.DryRunChangeProject(ctx, project, change); err != nil {
+		// A brain that is too old for this dry run keeps no deleted data.
+		if plan, err = c.DryRunChangeProject(ctx, project, change); err != nil && !errors.Is(err, api.ErrOldBrain) {
 			return fmt.Errorf("change the project %s: %w", project, err)
 		}
 	}

@@ -63,7 +63,11 @@ confirmation; without a terminal, --yes is needed.`,
 		}
 
 		if volumes {
-			defer st.WatchDeletions(cmd.Context(), b, cmdutil.ProjectsOf(names)...)()
+			noteKept, err := st.WatchDeletions(cmd.Context(), b, cmdutil.ProjectsOf(names)...)
+			if err != nil {
+				return err
+			}
+			defer noteKept()
 		}
 		deleted, err := control.Remove(cmd.Context(), newEngine(st, b, w), names, control.RemoveOptions{Volumes: volumes, IgnoreMissing: force})
 		for _, s := range databases {

@@ -390,7 +390,11 @@ func removeCommand(st *cmdutil.Streams, n noun, cmd *cobra.Command) *cobra.Comma
 		if err != nil {
 			return err
 		}
-		defer st.WatchDeletions(cmd.Context(), c, cmdutil.ProjectsOf(names)...)()
+		noteKept, err := st.WatchDeletions(cmd.Context(), c, cmdutil.ProjectsOf(names)...)
+		if err != nil {
+			return err
+		}
+		defer noteKept()
 		return cmdutil.RemoveEach(st, n.word+"s", (*client.Client).RemoveServiceAndData, "%s removed.")(cmd, names)
 	}
 	return cmd

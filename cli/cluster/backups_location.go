@@ -53,9 +53,6 @@ they are back. If they are gone for good, --start-over lets backups begin again 
 
 		before, err := c.BackupStatus(ctx)
 		if err == nil && before.Location == "" {
-			if err := c.CheckProtocol(ctx); err != nil {
-				return err
-			}
 			err = app.Forbidden("only an admin can see or change it")
 		}
 		if err != nil {

@@ -219,7 +219,11 @@ func removeVolumes(ctx context.Context, st *cmdutil.Streams, c *client.Client, c
 		for _, v := range chosen {
 			projects = append(projects, app.ProjectOf(v.Owner()))
 		}
-		defer st.WatchDeletions(ctx, c, projects...)()
+		noteKept, err := st.WatchDeletions(ctx, c, projects...)
+		if err != nil {
+			return err
+		}
+		defer noteKept()
 	}
 
 	b := cmdutil.Batch{St: st, Items: "volumes", Done: "removed"}

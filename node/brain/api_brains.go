@@ -29,15 +29,6 @@ func (b *brain) withProtocols(all []app.Brain) []app.Brain {
 	return all
 }
 
-// brainsForPlans implements scheduler.Config.Brains.
-func (b *brain) brainsForPlans() []app.Brain {
-	all, _ := b.quorum.Brains()
-	if len(all) == 1 {
-		return nil // it has no peers to compare with
-	}
-	return b.withProtocols(all)
-}
-
 // onlyBrain implements scheduler.Config.OnlyBrain.
 func (b *brain) onlyBrain() string {
 	if !b.quorum.Single() {

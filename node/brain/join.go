@@ -246,9 +246,6 @@ func askToJoin(
 
 	for deadline := time.Now().Add(timeout); ; {
 		reply, err := c.JoinBrain(ctx, r)
-		if errors.Is(err, app.ErrNotFound) || errors.Is(err, app.ErrForbidden) {
-			err = app.TooOld("the brain at " + cfg.Join)
-		}
 		if !errors.Is(err, app.ErrUnavailable) || errors.Is(err, api.ErrClock) || time.Now().After(deadline) {
 			return reply, err
 		}

@@ -157,7 +157,6 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 		SeenDead:          l.seenDead,
 		Log:               log.With("part", "scheduler"),
 		RebalanceNewCells: cfg.Rebalance,
-		Brains:            l.brainsForPlans,
 		OnlyBrain:         l.onlyBrain,
 		Joined:            l.joinedCells(),
 		EditedProjects:    l.editedProjects,

@@ -14,7 +14,7 @@ import (
 
 // A Cluster is the source of the leader's measurements, and is implemented by the scheduler.
 type Cluster interface {
-	Usage() (byApp, byCell map[string]app.InstanceUsage)
+	Usage() map[string]app.InstanceUsage // by app
 	AppStatuses() map[string]app.AppStatus
 	EachRevision(yield func(app.Revision) bool)
 	Cells() []app.Cell
@@ -53,13 +53,13 @@ func (h *History) Lead(ctx context.Context, c Cluster, totals func() map[string]
 
 // measure returns a sample of each app, and of each connected cell. traffic has the requests of the time took, by app.
 func measure(c Cluster, traffic map[string]router.Totals, took time.Duration) map[server.MetricsSubject]sample {
-	byApp, byCell := c.Usage()
+	byApp := c.Usage()
 	deploys := map[string][]api.MetricsDeploy{}
 	for r := range c.EachRevision {
 		deploys[r.App.Name] = append(deploys[r.App.Name], api.MetricsDeploy{At: r.At, Revision: r.App.Revision, Cause: r.Cause})
 	}
 
-	all := make(map[server.MetricsSubject]sample, len(byApp)+len(byCell))
+	all := make(map[server.MetricsSubject]sample, len(byApp))
 	for name, st := range c.AppStatuses() {
 		t := traffic[name]
 		values := valuesOf(byApp[name])
@@ -74,7 +74,7 @@ func measure(c Cluster, traffic map[string]router.Totals, took time.Duration) ma
 
 	for _, cell := range c.Cells() {
 		if cell.IsConnected() && cell.HostStatus != nil {
-			all[server.MetricsSubject{Cell: cell.ID}] = sample{values: valuesOf(machineUsage(*cell.HostStatus, byCell[cell.ID]))}
+			all[server.MetricsSubject{Cell: cell.ID}] = sample{values: valuesOf(machineUsage(*cell.HostStatus))}
 		}
 	}
 	return all
@@ -84,16 +84,12 @@ func valuesOf(u app.InstanceUsage) [valueCount]float32 {
 	return [valueCount]float32{cpu: float32(u.CPUPercent), memory: float32(u.MemoryBytes), disk: float32(u.DiskBytes)}
 }
 
-// machineUsage returns a machine's resource usage. Of an older cell, only the CPU and memory of the instances are
-// known.
-func machineUsage(host app.HostStatus, instances app.InstanceUsage) app.InstanceUsage {
-	u := instances
-	if host.Usage.Cores > 0 {
-		u.CPUPercent = host.Usage.CPUPercent
-		u.MemoryBytes = host.Usage.MemoryBytes
+func machineUsage(host app.HostStatus) app.InstanceUsage {
+	return app.InstanceUsage{
+		CPUPercent:  host.Usage.CPUPercent,
+		MemoryBytes: host.Usage.MemoryBytes,
+		DiskBytes:   int64(host.DiskTotalMB-host.DiskFreeMB) << 20,
 	}
-	u.DiskBytes = int64(host.DiskTotalMB-host.DiskFreeMB) << 20
-	return u
 }
 
 // withRollbacks adds the returns to an existing revision that an app's last rollout has made. r may be nil.

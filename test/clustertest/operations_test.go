@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"lattice/api"
 	"lattice/api/client"
 	"lattice/app"
 	"lattice/apply"
@@ -283,12 +285,22 @@ func (c *busyShop) testForkWaitsForTheMigration() {
 	c.expectVersion("staging", 2)
 }
 
+// withoutDetach sends requests as a program does that doesn't know api.DetachHeader.
+type withoutDetach struct{ http.RoundTripper }
+
+func (t withoutDetach) RoundTrip(r *http.Request) (*http.Response, error) {
+	r = r.Clone(r.Context())
+	r.Header.Del(api.DetachHeader)
+	return t.RoundTripper.RoundTrip(r)
+}
+
 func (c *busyShop) testLostClientDoesNotCancel() {
 	check(c.t, c.StopProject(c.t.Context(), "shop"))
 	end := must(prepare.Reserve(c.t.Context(), c.engine(), c.load(2)))(c.t)
 
+	curl := must(client.New(client.Config{URL: c.URL(), Token: c.Token(), Transport: withoutDetach{c.Transport()}}))(c.t)
 	ctx, leave := context.WithCancelCause(c.context())
-	start := inBackground(func() error { return c.StartProject(ctx, "shop") })
+	start := inBackground(func() error { return curl.StartProject(ctx, "shop") })
 	leave(client.ErrDetached)
 	<-start
 	id := c.newest(app.OperationStart, app.OperationWaiting).ID

@@ -19,7 +19,7 @@ import (
 )
 
 // ltcHeldAt runs ltc, holds back its first request that begins with "METHOD /path" while the app is stopped, and calls
-// meanwhile. It returns what ltc has printed, and its error. As with a brain of version 0.3.0, ltc carries out its plan itself.
+// meanwhile. It returns what ltc has printed, and its error. The brain seems to refuse the plan, so ltc carries it out itself.
 func (h *host) ltcHeldAt(request, name string, meanwhile func(), args ...string) (string, error) {
 	h.t.Helper()
 	brain := proxyTo("https", h.addr+":7443")

@@ -30,6 +30,9 @@ info:
     Any request other than a GET is refused with the code `invalid` if it has a query parameter that its operation
     doesn't list. That includes `dry_run`.
 
+    Responses have the brain's protocol number in the header `Lattice-Protocol`. A client may send the number that it was
+    written for in the same header, and gets the code `conflict` if the brain no longer supports that.
+
     ## Streams
 
     A response of type `application/x-ndjson` is a stream with one JSON value per line, and its schema describes one

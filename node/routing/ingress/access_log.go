@@ -149,8 +149,7 @@ func (l *accessLog) flush(now time.Time) {
 
 // appendAccessText appends the line about a request or connection in the
 // default format. Values sent by the client are quoted, so that they can't
-// forge other fields. Package accesslog parses these lines, also those that
-// older routers send.
+// forge other fields. Package accesslog parses these lines.
 func appendAccessText(b []byte, a *router.AccessEntry) []byte {
 	b = append(b, a.Client...)
 	b = append(b, ' ')

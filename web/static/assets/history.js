@@ -182,11 +182,11 @@ export function CellCharts({ spec }) {
   const history = useHistory('cell', spec.id, view, change),
     p = store.points.cells[spec.id],
     { usage, disk_total_mb: disk } = spec.vitals ?? {},
-    of = (total) => (usage ? `(of ${total})` : 'of its instances'); // older cells don't measure their machine
+    of = (total) => (usage ? ` (of ${total})` : ''); // unknown until the cell reports
   return html`<${Period} ...${{ history, view, change }} />
     <div class="charts">
-      ${chart(history, p, `CPU ${of(usage?.cores * 100 + ' %')}`, CPU, percent, { max: (usage?.cores ?? 0.05) * 100 })}
-      ${chart(history, p, `Memory ${of(bytes(usage?.memory_total_bytes))}`, MEMORY, bytes, { max: usage?.memory_total_bytes })}
+      ${chart(history, p, `CPU${of(usage?.cores * 100 + ' %')}`, CPU, percent, { max: (usage?.cores ?? 0.05) * 100 })}
+      ${chart(history, p, `Memory${of(bytes(usage?.memory_total_bytes))}`, MEMORY, bytes, { max: usage?.memory_total_bytes })}
       ${chart(history, p, disk > 0 ? `Disk (of ${mib(disk)})` : 'Disk', DISK, bytes, { max: (disk ?? 1) * 2 ** 20 })}
     </div>
     <p class="hint">
