@@ -67,8 +67,8 @@ func TestApplyGit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	quiet("deploys --project slow", stuck.ID)
-	quiet("deploys cancel "+stuck.ID, stuck.ID)
+	quiet("releases --project slow", stuck.ID)
+	quiet("release cancel "+stuck.ID, stuck.ID)
 }
 
 func TestRefusedApplyGitFollowsNothing(t *testing.T) {

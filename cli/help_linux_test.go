@@ -179,8 +179,8 @@ func TestHelpUsesOneWordForEachThing(t *testing.T) {
 	}
 }
 
-func TestFormerNamesStillWork(t *testing.T) {
-	text, err := os.ReadFile("testdata/former_names.txt")
+func TestCommandsOf2015StillWork(t *testing.T) {
+	text, err := os.ReadFile("testdata/commands_of_2015.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -218,7 +218,7 @@ func TestFormerNamesStillWork(t *testing.T) {
 }
 
 // formerArguments has arguments for the former commands that are now nouns, and only mean the same with those.
-var formerArguments = map[string][]string{"task": {"job"}, "tk": {"job"}, "schedule": {"job", "@daily", "image"}, "token": {"--ttl=1h"}}
+var formerArguments = map[string][]string{"task": {"job"}, "tk": {"job"}}
 
 // findSpelled returns the command that runs when the lattice binary is given some words.
 func findSpelled(root *cobra.Command, typed []string) (*cobra.Command, error) {

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"lattice/cli/cmdutil"
+	"lattice/store/migrations"
 )
 
 // synonyms are the aliases that a verb has after every noun.
@@ -64,12 +65,11 @@ func addAliases(cmd *cobra.Command, names ...string) {
 	}
 }
 
-// otherFlagNames has the flags' former names, and those from Docker and Heroku. Each only counts for commands that have the flag
-// which it stands for, and no flag of that name. The former names of a node's settings are in node/config.
+// otherFlagNames has the flags' names from the Lattice of 2015, and from Docker and Heroku. Each only counts for commands that have the
+// flag which it stands for, and no flag of that name.
 var otherFlagNames = map[string]string{
 	"monitor-port": "check-port", "monitor-url": "check-url", "monitor-command": "check-command", "monitor-timeout": "check-timeout",
-	"monitor-interval": "check-interval", "monitor-failures": "check-failures", "monitor-statuses": "check-statuses",
-	"no-monitor": "no-check", "instance": "index", "nothing": "no-shell",
+	"no-monitor": "no-check", "instance": "index",
 
 	"memory": "memory-mb", "replicas": "instances", "env-add": "env", "env-rm": "unset-env", "port": "ports", "workdir": "working-dir",
 	"username": "user", "num": "lines", "expires": "ttl", "expires-in": "ttl", "expiry": "ttl",
@@ -94,6 +94,12 @@ func completeFlags(cmd *cobra.Command) {
 	case cmd.Name() == "remove", cmd.Name() == "rollback":
 		fl.BoolP("yes", "y", false, "no effect, because this command doesn't ask")
 		fl.Lookup("yes").Hidden = true
+	}
+
+	for former, name := range migrations.RenamedSettings {
+		if definesFlag(fl, name) {
+			cmdutil.AdviseOnFlags(cmd, former, "use --"+name)
+		}
 	}
 
 	normalize := fl.GetNormalizeFunc()

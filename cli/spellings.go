@@ -25,36 +25,15 @@ import (
 type spelling struct{ typed, means string }
 
 // otherSpellings is the only table of commands' other names. The first match counts, and its result is looked up again.
-// Nothing is ever removed from the first part, because scripts depend on it.
+// A spelling stays for as long as the docs of a supported version show it.
 var otherSpellings = []spelling{
-	// Former names.
+	// Short forms that the docs have shown.
 	{"adopt", "cluster adopt"},
-	{"alert add", "alert receiver add"},
-	{"alert remove|rm|delete", "alert receiver remove"},
-	{"backup list|ls", "volume backups"},
-	{"backup add|create", "volume backup"},
 	{"backup", "brain backup"},
-	{"build", "image build"},
 	{"builders", "image builders"},
-	{"ca", "domain ca"},
-	{"cell revoke", "cell remove"},
-	{"config files", "app config-files"},
-	{"config-files", "app config-files"},
-	{"connect", "app connect"},
 	{"connections", "app connections"},
-	{"deploys", "release"},
-	{"diff", "project diff"},
-	{"disconnect", "app disconnect"},
-	{"export", "app export"},
 	{"feature|features", "cluster feature"},
-	{"gossip", "cluster gossip"},
-	{"push", "image push"},
-	{"rebalance", "cluster rebalance"},
-	{"recover", "brain recover"},
-	{"restore", "brain restore"},
-	{"revisions|rev", "app revisions"},
-	{"routes|route", "app routes"},
-	{"schedule ?", "schedule show"},
+	{"revisions", "app revisions"},
 	{"schedule …", "schedule add"},
 	{"service dump|export", "database dump"},
 	{"service import", "database import"},
@@ -67,12 +46,7 @@ var otherSpellings = []spelling{
 	{"service templates|marketplace|plans", "database templates"},
 	{"service tunnel|proxy|forward", "database tunnel"},
 	{"service upgrade", "database upgrade"},
-	{"simulate", "cluster simulate"},
-	{"support-bundle", "cluster support-bundle"},
 	{"task ?", "task show"},
-	{"token revoke", "token remove"},
-	{"top", "app top"},
-	{"unschedule", "schedule remove"},
 
 	// On their own, these three nouns have always done something else than list.
 	{"brains $", "brain list"},
@@ -105,7 +79,7 @@ var otherSpellings = []spelling{
 	{"volume snapshot|snapshots add|create", "volume snapshot"},
 	{"app routes list|ls", "app routes"},
 
-	// As in Docker, Heroku, fly and gh.
+	// As in Docker, Heroku, cf, fly and gh.
 	{"addons|addon", "database"},
 	{"database update", "service update"},
 	{"auth login", "login"},
@@ -113,6 +87,7 @@ var otherSpellings = []spelling{
 	{"auth whoami|status", "whoami"},
 	{"authorizations", "tokens"},
 	{"backups", "volume backups"},
+	{"build", "image build"},
 	{"certs|cert", "domain"},
 	{"container|containers", "app"},
 	{"config set|add", "env set"},
@@ -136,7 +111,7 @@ var otherSpellings = []spelling{
 	{"pg|postgres psql|connect", "database psql"},
 	{"psql", "database psql"},
 	{"redis cli|connect", "database redis-cli"},
-	{"port|ports", "app routes"},
+	{"port|ports|route|routes", "app routes"},
 	{"ps scale", "scale"},
 	{"ps restart", "restart"},
 	{"ps stop", "stop"},
@@ -145,13 +120,15 @@ var otherSpellings = []spelling{
 	{"ps ?", "status"},
 	{"ps …", "status"},
 	{"ps", "list"},
+	{"push", "image push"},
 	{"shell|console", "ssh"},
 	{"snapshots", "volume snapshots"},
 	{"stats ?", "status"},
-	{"stats|usage", "app top"},
+	{"stats|usage|top", "app top"},
 	{"template|templates $", "catalog search"},
 	{"template|templates list|ls", "catalog search"},
 	{"template|templates|catalogue|catalogues", "catalog"},
+	{"token revoke", "token remove"},
 	{"variables|variable|vars --set", "env set"},
 	{"variables|variable|vars", "env"},
 	{"whoami", "user whoami"},
@@ -178,11 +155,11 @@ var wrongGuesses = []spelling{
 		"'ltc schedules' list them"},
 	{"kill", "'ltc stop APP' stops an app, and 'ltc restart APP' replaces its instances"},
 	{"launch|init", "'ltc deploy' deploys this directory, and 'ltc create APP IMAGE' runs an image"},
-	{"ltc backup NAME", "'ltc volume backup APP' backs up an app's volumes, 'ltc volume backups' lists the backups, and " +
-		"'ltc brain backup FILE' saves the brain's state"},
+	{"backup list|ls|add|create", backupAdvice},
+	{"ltc backup NAME", backupAdvice},
 	{"ltc push $", pushAdvice},
 	{"ltc push NAME", pushAdvice},
-	{"ltc restore NAME", "'ltc volume restore VOLUME latest' restores a volume, and 'ltc brain restore FILE' the brain"},
+	{"restore", "'ltc volume restore VOLUME latest' restores a volume, and 'ltc brain restore FILE' the brain"},
 	{"maintenance", "there is no maintenance mode: 'ltc stop APP' takes an app offline, and 'ltc start APP' brings it back"},
 	{"pg backups", "'ltc volume backup db' backs up a database, 'ltc volume backups' lists the backups, and " +
 		"'ltc database dump db FILE' downloads a dump"},
@@ -212,6 +189,8 @@ var lastGuesses = []spelling{
 }
 
 const (
+	backupAdvice = "'ltc volume backup APP' backs up an app's volumes, 'ltc volume backups' lists the backups, and " +
+		"'ltc brain backup FILE' saves the brain's state"
 	valuesAdvice = "'ltc status APP --show-env' shows the values of an app's variables"
 	pullAdvice   = "images are pulled when an app needs them, and 'ltc update APP --pull' gets a newer one"
 	pushAdvice   = "'ltc deploy' deploys this directory, and 'ltc image push FILE' uploads an image"

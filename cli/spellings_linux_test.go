@@ -23,7 +23,6 @@ func TestOtherSpellings(t *testing.T) {
 		"schedule tick @daily img":  "schedule add tick @daily img",
 		"volumes backups ls":        "volume backups",
 		"alerts":                    "alert",
-		"alert add URL":             "alert receiver add URL",
 		"repositories":              "repository",
 		"backup brain.tar":          "brain backup brain.tar",
 		"compose ps":                "compose ps",
@@ -40,6 +39,7 @@ func TestOtherSpellings(t *testing.T) {
 		"app logs":                  "logs",
 		"backup db":                 "advice: 'ltc volume backup APP'",
 		"backup shop/db":            "advice: 'ltc volume backup APP'",
+		"restore brain.tar":         "advice: 'ltc volume restore",
 		"push":                      "advice: 'ltc deploy'",
 		"volume create data --size": "advice: a volume is created when an app mounts it",
 	} {

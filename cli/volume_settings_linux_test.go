@@ -74,7 +74,7 @@ func TestVolumesSet(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	u.says("! ltc deploys show "+fewer.ID, "'ltc volume set db.shop/data/0 --keep-snapshots 2' and deploy again", "exit 0")
+	u.says("! ltc releases show "+fewer.ID, "'ltc volume set db.shop/data/0 --keep-snapshots 2' and deploy again", "exit 0")
 	u.says("ltc volume set db.shop/data/0 --size 3G --keep-snapshots 2", "a limit of 3G.")
 	u.says("ltc volume set db.shop", "cluster all size 1G project shop size 2G volume db.shop/data/0 keep-snapshots 2, size 3G exit 0")
 	u.says("ltc volume set db.shop --size inherit -o json", `"size_mb": 2048`, "exit 0")

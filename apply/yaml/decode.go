@@ -328,7 +328,7 @@ func (d decoder) decodeStruct(n *Node, v reflect.Value, what string) error {
 
 	for _, f := range Fields(n) {
 		known := JSONFields(v.Type())
-		i := slices.IndexFunc(known, func(k JSONField) bool { return k.Name == f.Key.Value || (k.Former != "" && k.Former == f.Key.Value) })
+		i := slices.IndexFunc(known, func(k JSONField) bool { return k.Name == f.Key.Value })
 		if i < 0 && d.isLoose() {
 			i = slices.IndexFunc(known, func(k JSONField) bool {
 				return strings.ReplaceAll(k.Name, "_", "-") == strings.ReplaceAll(f.Key.Value, "_", "-")
@@ -337,6 +337,9 @@ func (d decoder) decodeStruct(n *Node, v reflect.Value, what string) error {
 		if d.isLoose() && (i < 0 || f.Key.Value == "") {
 			*d.unknown = append(*d.unknown, strings.TrimPrefix(what+"."+f.Key.Value, "."))
 			continue
+		}
+		if i < 0 && f.Key.Value == "folder" && v.Type() == reflect.TypeFor[app.Volume]() {
+			return app.Invalid("line %d: the field folder has been renamed: use directory", f.Key.Line)
 		}
 		if i < 0 {
 			return app.Invalid("line %d: unknown field %.100q: it must be one of %s", f.Key.Line, f.Key.Value, strings.Join(d.listed(known), ", "))
@@ -407,9 +410,8 @@ func typeError(n *Node, what, kind string) error {
 
 // A JSONField is a field of a struct, possibly promoted from an embedded struct.
 type JSONField struct {
-	Name   string
-	Former string // the name in earlier versions, from the tag "former"; still accepted in files
-	Index  []int  // for reflect.Value.FieldByIndex
+	Name  string
+	Index []int // for reflect.Value.FieldByIndex
 }
 
 // JSONFields returns the fields of t as seen by encoding/json.
@@ -418,7 +420,7 @@ func JSONFields(t reflect.Type) []JSONField {
 	for _, f := range reflect.VisibleFields(t) {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 		if !f.Anonymous {
-			all = append(all, JSONField{name, f.Tag.Get("former"), f.Index})
+			all = append(all, JSONField{name, f.Index})
 		}
 	}
 	return all

@@ -39,8 +39,6 @@ func (c *composeCmd) ps() *cobra.Command {
 	orphans := fl.Bool("orphans", true, "also list services that aren't in the files")
 	names := fl.Bool("services", false, "print only the names of their services")
 	format := templateFlag(cmd)
-	former := cmdutil.FormatFlag(cmd)
-	fl.MarkHidden("output") // older scripts use it
 
 	cmd.RunE = func(cmd *cobra.Command, only []string) error {
 		if state, ok := strings.CutPrefix(*filter, "status="); ok {

@@ -118,9 +118,6 @@ directory, or -f with an app file. See also 'deploy' and 'apply'.`,
 		if err := c.files.Pack(&a, "."); err != nil {
 			return err
 		}
-		if f.Root {
-			st.Warn("--run-as-root is deprecated: use --user root")
-		}
 		if c.brain, err = cmdutil.Client(); err != nil {
 			return err
 		}

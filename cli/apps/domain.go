@@ -29,19 +29,6 @@ their default address, use 'cluster set --domain'.`,
 	return cmd
 }
 
-// domainArgs checks for APP and HOST. One argument used to mean a domain for names inside containers.
-func domainArgs(cmd *cobra.Command, got []string) error {
-	if len(got) != 1 {
-		return cmdutil.RangeArgs(2, 2, "APP and HOST")(cmd, got)
-	}
-	return &cmdutil.Failure{
-		Code: cmdutil.ExitSyntax,
-		Err:  fmt.Errorf("domain %s needs APP and HOST", cmd.Name()),
-		Hint: fmt.Sprintf("name the app, as in '%s APP %s'; for name resolution inside containers, see '%s internal --help'",
-			cmd.CommandPath(), got[0], cmd.Parent().CommandPath()),
-	}
-}
-
 func newDomainAdd(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "add APP HOST",
@@ -52,7 +39,7 @@ certificate. The route gets the app's passwords and allow lists, and stays throu
 
 An app's first own domain becomes its primary URL. With --redirect, HOST sends its visitors there.`,
 		Example: st.Program + " domain add web example.com\n" + st.Program + " domain add web www.example.com --redirect",
-		Args:    domainArgs,
+		Args:    cmdutil.RangeArgs(2, 2, "APP and HOST"),
 	}
 
 	redirect := cmd.Flags().Bool("redirect", false, "redirect HOST to the app's primary URL; --redirect=false ends that")
@@ -92,7 +79,7 @@ func newDomainRemove(st *cmdutil.Streams) *cobra.Command {
 		Use:     "remove APP HOST",
 		Short:   "Stop routing a host name to an app",
 		Example: st.Program + " domain remove web shop.example.com",
-		Args:    domainArgs,
+		Args:    cmdutil.RangeArgs(2, 2, "APP and HOST"),
 		RunE: cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			route, err := changeDomain(ctx, st, c, args, domainChange{remove: args[1:]})
 			if err == nil {

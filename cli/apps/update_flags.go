@@ -287,7 +287,6 @@ func otherSetters(a *app.App, asked app.App) map[string]func() {
 	}
 
 	return map[string]func(){
-		"run-as-root":   func() { a.User = asked.User },
 		"http-route":    routes,
 		"no-routes":     routes,
 		"tcp-route":     func() { replacePortRoutes(a, app.TCP, asked) },

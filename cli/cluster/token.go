@@ -49,12 +49,11 @@ tokens, and acts as USER/NAME. When it expires or is removed, what it has set up
 	cmd.Flags().StringArrayVar(&r.Projects, "project", nil, "limit the token to `PROJECT`; may be repeated")
 	cmd.Flags().StringVar((*string)(&r.Role), "role", "", "limit the token to `ROLE`: editor or viewer")
 	cmd.Flags().BoolVar(&r.Previews, "previews", false, "limit the token to the project's previews, which it can deploy and remove")
-	cmd.Flags().StringVar(&r.Name, "name", "", "the same as `NAME`")
-	cmd.Flag("name").Hidden, cmd.Flag("uses").Hidden = true, true
-	cmdutil.AdviseOnFlags(cmd, "d description scope", "name the token: 'ltc token add ci --project PROJECT --ttl 90d'")
+	cmd.Flag("uses").Hidden = true
+	cmdutil.AdviseOnFlags(cmd, "d description name scope", "name the token: 'ltc token add ci --project PROJECT --ttl 90d'")
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		r.Name = cmp.Or(strings.Join(args, ""), r.Name)
+		r.Name = strings.Join(args, "")
 		given := cmd.Flags().Changed
 
 		// 'token create' is the former name of 'cell token'. With a long life, a token for CI is more likely to be meant.

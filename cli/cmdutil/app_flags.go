@@ -35,8 +35,6 @@ type AppFlags struct {
 	RouteOptions                 []string
 
 	Follow FollowFlags
-
-	Root bool
 }
 
 // Register adds the flags to cmd.
@@ -53,8 +51,6 @@ func (f *AppFlags) Register(cmd *cobra.Command) {
 	fl.Var((*stringList)(&f.udpRoutes), "udp-route", "forward a UDP port from the router to the app: `[ADDRESS:]EXTERNAL[:PORT]`; "+
 		"append ,idle-timeout=TIME to change when idle sessions expire; may be repeated")
 	fl.BoolVar(&f.values.NoRoutes, "no-routes", false, "don't route HTTP requests to the app")
-	fl.BoolVarP(&f.Root, "run-as-root", "r", false, "")
-	fl.Lookup("run-as-root").Hidden = true
 }
 
 // RegisterFields adds the flags for the environment, and for the appdiff.Fields with the given names, or all without names.
@@ -125,10 +121,7 @@ func (f *AppFlags) Conflict(cmd *cobra.Command) error {
 	if err := f.Readiness.Conflict(cmd, "no-readiness"); err != nil {
 		return err
 	}
-	if err := MutuallyExclusive(cmd, "http-route", "no-routes"); err != nil {
-		return err
-	}
-	return MutuallyExclusive(cmd, "user", "run-as-root")
+	return MutuallyExclusive(cmd, "http-route", "no-routes")
 }
 
 // Build returns the app that the flags describe. The brain validates the rest.
@@ -161,10 +154,6 @@ func (f *AppFlags) Spec(name, image string, command []string) (app.App, error) {
 				return app.App{}, err
 			}
 		}
-	}
-
-	if f.Root {
-		a.User = "root"
 	}
 
 	for _, text := range f.routes {

@@ -21,7 +21,6 @@ func newScheduleAdd(st *cmdutil.Streams) *cobra.Command {
 	var f taskFlags
 	var zone string
 	var keep int
-	var remove bool
 	concurrency := string(app.AllowConcurrent)
 
 	cmd := &cobra.Command{
@@ -45,9 +44,6 @@ shared volumes that the app has at that time. Runs are skipped while the app is 
 			st.Program + ` schedule add digest @daily --as web -- flask send-digest`,
 		DisableFlagsInUseLine: true,
 		Args: func(cmd *cobra.Command, got []string) error {
-			if remove {
-				return cmdutil.RangeArgs(1, 1, "NAME")(cmd, got)
-			}
 			return f.checkArgs(cmd, got, 2, "NAME, CRON in quotes, and ")
 		},
 	}
@@ -58,19 +54,10 @@ shared volumes that the app has at that time. Runs are skipped while the app is 
 	fl.StringVar(&concurrency, "concurrency", concurrency,
 		"`POLICY` if the previous task is still running: allow, forbid (skip this run) or replace (cancel it)")
 	fl.IntVar(&keep, "keep", app.DefaultKeepTasks, "keep the last `N` finished tasks")
-	fl.BoolVar(&remove, "remove", false, "delete the schedule; its tasks are kept")
-	fl.Lookup("remove").Hidden = true // 'schedule remove' does that
 	cmdutil.AdviseOnFlags(cmd, "a app schedule name", runAsAdvice+`, as in 'ltc schedule add NAME "0 3 * * *" --as APP -- COMMAND'`)
 	out := cmdutil.FormatFlag(cmd)
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if remove {
-			if err := cmdutil.OnlyWith(cmd, "remove"); err != nil {
-				return err
-			}
-			return unschedule(cmd, st, args)
-		}
-
 		workload, err := f.takeApp(cmd, st, args[2:])
 		if err != nil {
 			return err

@@ -197,7 +197,7 @@ func TestBadValues(t *testing.T) {
 		{"label twice", "--join b --token t --label a=1,a=2", `"a" is set twice`},
 		{"label with blanks", "--join b --token t --label a=b%c", "can have up to 63 letters, digits"},
 		{"negative memory", "--join b --token t --memory-mb -1", `memory-mb (flag --memory-mb): "-1" is not a number from 0 to`},
-		{"too long to evacuate", "--join b --token t --evacuate-timeout 2h", `"2h" is not a duration from 1s to 1h0m0s`},
+		{"too long to evacuate", "--join b --token t --drain-on-stop-timeout 2h", `"2h" is not a duration from 1s to 1h0m0s`},
 		{"no containers", "--join b --token t --max-containers 0", "must be at least 1"},
 		{"level", "--join b --token t --log-level loud", `"loud" is not debug, info, warn or error`},
 		{"format", "--join b --token t --log-format xml", `"xml" is not text or json`},
@@ -394,18 +394,18 @@ func TestEvacuation(t *testing.T) {
 		limit     time.Duration
 	}{
 		{"", "", false, 5 * time.Minute},
-		{"--evacuate-on-stop --evacuate-timeout 30s", "", true, 30 * time.Second},
+		{"--drain-on-stop --drain-on-stop-timeout 30s", "", true, 30 * time.Second},
 		{"", "true", true, 5 * time.Minute},
-		{"--evacuate-on-stop=false", "true", false, 5 * time.Minute},
+		{"--drain-on-stop=false", "true", false, 5 * time.Minute},
 	} {
-		t.Setenv("LATTICE_EVACUATE_ON_STOP", c.env)
+		t.Setenv("LATTICE_DRAIN_ON_STOP", c.env)
 		got, err := config.Cell(parsed(t, config.AddCellFlags, strings.Fields("--join b --token t "+c.args)...), "")
 		if err != nil || got.EvacuateOnStop != c.on || got.EvacuateTimeout != c.limit {
 			t.Errorf("%q, environment %q: got %v within %v, %v", c.args, c.env, got.EvacuateOnStop, got.EvacuateTimeout, err)
 		}
 	}
 
-	t.Setenv("LATTICE_EVACUATE_ON_STOP", "perhaps")
+	t.Setenv("LATTICE_DRAIN_ON_STOP", "perhaps")
 	if _, err := config.Cell(parsed(t, config.AddCellFlags, "--join", "b", "--token", "t"), ""); err == nil ||
 		!strings.Contains(err.Error(), `"perhaps" is not true or false`) {
 		t.Errorf("got %v", err)

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -349,23 +348,6 @@ func logOptions() []option {
 	}
 }
 
-// formerKeys maps the keys that settings had in earlier versions to the current keys. The former keys still work as
-// flags, as environment variables and in files.
-var formerKeys = map[string]string{
-	"tls-folder": "tls-dir", "evacuate-on-stop": "drain-on-stop", "evacuate-timeout": "drain-on-stop-timeout",
-}
-
-// envNames returns the option's environment variables, the current one first.
-func (o option) envNames() []string {
-	names := []string{o.env()}
-	for former, key := range formerKeys {
-		if key == o.key {
-			names = append(names, option{key: former}.env())
-		}
-	}
-	return names
-}
-
 func (o option) env() string {
 	return "LATTICE_" + strings.ToUpper(strings.ReplaceAll(o.key, "-", "_"))
 }
@@ -381,9 +363,6 @@ func AddUpFlags(fs *pflag.FlagSet) { addFlags(fs, roleUp) }
 
 func addFlags(fs *pflag.FlagSet, r role) {
 	fs.SortFlags = false // options returns them by topic
-	fs.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
-		return pflag.NormalizedName(cmp.Or(formerKeys[name], name))
-	})
 	for _, o := range options() {
 		if o.roles&r == 0 {
 			continue

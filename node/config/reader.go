@@ -21,6 +21,7 @@ import (
 	"lattice/internal/safefs"
 	"lattice/internal/usertext"
 	"lattice/internal/usertoml"
+	"lattice/store/migrations"
 )
 
 // Origins of values that the user did not set.
@@ -44,6 +45,12 @@ type reader struct {
 }
 
 func newReader(r role, flags *pflag.FlagSet, file string) (*reader, error) {
+	for former, key := range migrations.RenamedSettings {
+		if name := (option{key: former}).env(); os.Getenv(name) != "" && flags.Lookup(key) != nil {
+			return nil, app.Invalid("the environment variable %s has been renamed: use %s", name, option{key: key}.env())
+		}
+	}
+
 	v := viper.New()
 	if file != "" {
 		content, err := readFile(file)
@@ -59,7 +66,7 @@ func newReader(r role, flags *pflag.FlagSet, file string) (*reader, error) {
 		if o.roles&r == 0 {
 			continue
 		}
-		if err := v.BindEnv(append([]string{o.key}, o.envNames()...)...); err != nil {
+		if err := v.BindEnv(o.key, o.env()); err != nil {
 			return nil, fmt.Errorf("bind %s: %w", o.env(), err)
 		}
 		if err := v.BindPFlag(o.key, flags.Lookup(o.key)); err != nil {
@@ -98,12 +105,7 @@ func readFile(file string) (map[string]any, error) {
 		return nil, app.Invalid("configuration file %s: %s", file, describeSyntaxError(err, text))
 	}
 
-	for former, key := range formerKeys {
-		if value, ok := content[former]; ok && content[key] == nil {
-			content[key] = value
-		}
-		delete(content, former)
-	}
+	migrations.ConvertInstalledConfig(text, content)
 
 	var known []string
 	for _, o := range options() {
@@ -111,6 +113,9 @@ func readFile(file string) (map[string]any, error) {
 	}
 
 	for key := range content {
+		if now, isRenamed := migrations.RenamedSettings[key]; isRenamed {
+			return nil, app.Invalid("configuration file %s: the key %s has been renamed: use %s", file, key, now)
+		}
 		if !slices.Contains(known, key) {
 			return nil, app.Invalid("configuration file %s: unknown key %q; valid keys are %s", file, key, strings.Join(known, ", "))
 		}
@@ -270,14 +275,14 @@ func (r *reader) invalid(key, format string, args ...any) {
 
 // origin returns where the value of key comes from. The order is viper's.
 func (r *reader) origin(key string) string {
-	env := slices.DeleteFunc(option{key: key}.envNames(), func(name string) bool { return os.Getenv(name) == "" })
+	env := option{key: key}.env()
 	switch {
 	case r.detectedKeys[key]:
 		return originDetected
 	case r.flags.Changed(key):
 		return "flag --" + key
-	case len(env) > 0:
-		return "environment " + env[0]
+	case os.Getenv(env) != "":
+		return "environment " + env
 	case r.v.InConfig(key):
 		return "file " + r.file
 	}

@@ -114,7 +114,7 @@ func TestEvacuateOnStop(t *testing.T) { clustertest.Virtual(t, testEvacuateOnSto
 func testEvacuateOnStop(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
-	b := c.AddCell("b", "--evacuate-on-stop")
+	b := c.AddCell("b", "--drain-on-stop")
 	c.Create("web", 2, app.Spec{})
 	stop := requestAll(t, "web", c.Brain)
 	b.Stop()

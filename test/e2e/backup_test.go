@@ -45,19 +45,19 @@ func TestRestoredBrainGoesOn(t *testing.T) {
 	before := guids(brain.status("hello"))
 	containers := l.host("c1").containers()
 
-	if code, _, errs := brain.lattice("restore", "--force", "--passphrase-file", key, saved); code == 0 ||
+	if code, _, errs := brain.lattice("brain", "restore", "--force", "--passphrase-file", key, saved); code == 0 ||
 		!strings.Contains(errs, "lattice is already running") {
 		t.Errorf("restore under a running brain: %d %s", code, errs)
 	}
 
 	brain.procs[0].kill()
-	if code, _, errs := brain.lattice("restore", "--passphrase-file", key, saved); code != 12 || !strings.Contains(errs, "--force") {
+	if code, _, errs := brain.lattice("brain", "restore", "--passphrase-file", key, saved); code != 12 || !strings.Contains(errs, "--force") {
 		t.Errorf("restore over a brain: %d %s", code, errs)
 	}
 	if err := os.RemoveAll(brain.data()); err != nil { // its disk is lost
 		t.Fatal(err)
 	}
-	if out := brain.ltc("restore", "--passphrase-file", key, saved); !strings.Contains(out, "with 1 app") {
+	if out := brain.ltc("brain", "restore", "--passphrase-file", key, saved); !strings.Contains(out, "with 1 app") {
 		t.Errorf("restore: %s", out)
 	}
 

@@ -56,7 +56,7 @@ func (c *chaos) receiveAlerts() {
 	for _, rule := range []app.AlertRule{app.AlertDisk, app.AlertMemory} { // of the machine that runs the test
 		c.brain.ltc("alert", "silence", string(rule), "--for", "240h")
 	}
-	c.brain.ltc("alert", "add", "http://"+address)
+	c.brain.ltc("alert", "receiver", "add", "http://"+address)
 }
 
 // checkAlerts checks that each lasting fault gives one alert and one all-clear, and that some quiet minutes give none.

@@ -103,7 +103,7 @@ func (b *browser) failingSchedule(brain *host) {
 	})
 	b.open("/")
 	b.see("run the schedule broken")
-	brain.ltc("unschedule", "broken")
+	brain.ltc("schedule", "remove", "broken")
 }
 
 // composeServices checks how the dashboard shows what only Compose services have. It runs ltc on the machine of a cell, which

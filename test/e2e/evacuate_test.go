@@ -20,7 +20,7 @@ func TestEvacuateOnStop(t *testing.T) {
 	c2 := l.host("c2")
 	brain.waitReady(brain.start("brain"))
 	token := strings.TrimSpace(brain.ltc("token"))
-	first := c1.start("cell", "--join", brain.addr, "--token", token, "--evacuate-on-stop")
+	first := c1.start("cell", "--join", brain.addr, "--token", token, "--drain-on-stop")
 	c1.waitReady(first)
 	brain.ltc("create", "hello", "lattice/hello", "-i", "3")
 	c2.waitReady(c2.start("cell", "--join", brain.addr, "--token", token))

@@ -199,7 +199,7 @@ func (h *host) doctor(code int, args ...string) (fs []app.Finding) {
 func (h *host) bundleHasNoSecrets() {
 	t := h.t
 	file := filepath.Join(h.dir, "bundle.tar.gz")
-	h.ltc("support-bundle", "-o", file)
+	h.ltc("cluster", "support-bundle", "-o", file)
 	h.run("tar", "-C", h.dir, "-xzf", file)
 	var target struct {
 		Targets map[string]struct{ Token string } `json:"targets"`

@@ -66,7 +66,7 @@ func TestAutomaticUpdates(t *testing.T) {
 	shows("1.10.0", "events", "--kind", "follow.updated")
 	release("1.11.0", "/no-such-program")
 	shows("was rolled back, and isn't tried again", "status", "web.shop")
-	t.Log(h.ltc("status", "web.shop"), h.ltc("revisions", "web.shop"), h.ltc("export", "web.shop"))
+	t.Log(h.ltc("status", "web.shop"), h.ltc("revisions", "web.shop"), h.ltc("app", "export", "web.shop"))
 	if got := h.status("web.shop").App.Image; got != repo+":1.10.0" {
 		t.Errorf("it runs %s", got)
 	}

@@ -87,7 +87,7 @@ func (h *host) forksReachNobody(outside *host, running *proc) {
 	has(h.t, sh("sql staging 'SELECT sum(n) FROM orders'; ltc fork remove staging --force"), "101")
 
 	running.stop() // the restored brain has never heard of the other fork
-	sh("ltc restore --force --passphrase-file passphrase saved")
+	sh("ltc brain restore --force --passphrase-file passphrase saved")
 	h.up()
 	has(h.t, sh("! ltc cluster adopt site.lost"), "belongs to a fork")
 	if code, body, _ := h.get("site-lost."+domain, "/etc/passwd"); code == 200 {

@@ -77,7 +77,7 @@ func TestRouterOnACell(t *testing.T) {
 
 	const host = "hello." + domain
 	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM([]byte(brain.ltc("ca"))) {
+	if !roots.AppendCertsFromPEM([]byte(brain.ltc("domain", "ca"))) {
 		t.Fatal("ltc domain ca printed no certificate")
 	}
 

@@ -269,7 +269,7 @@ func TestReadinessOnlyTakesTheRouteAway(t *testing.T) {
 	t.Parallel()
 	h := newLab(t, "one").host("one")
 	h.up()
-	h.ltc("create", "web", "lattice/hello", "-i", "2", "--monitor-url", "8080:/healthz", "--monitor-interval", "200ms",
+	h.ltc("create", "web", "lattice/hello", "-i", "2", "--monitor-url", "8080:/healthz", "--check-interval", "200ms",
 		"--startup-port", "8080", "--readiness-url", "8080:/ready", "--readiness-interval", "100ms", "--readiness-failures", "2",
 		"--check-timeout", "10s", "--readiness-timeout", "10s")
 

@@ -34,7 +34,7 @@ func TestHTTPS(t *testing.T) {
 	h.ltc("create", "web", "lattice/hello", "-i", "2", "--route-option", "redirect-https=true", "--route-option", "sticky=at")
 
 	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM([]byte(h.ltc("ca"))) {
+	if !roots.AppendCertsFromPEM([]byte(h.ltc("domain", "ca"))) {
 		t.Fatal("ltc domain ca printed no certificate")
 	}
 

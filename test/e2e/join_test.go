@@ -293,7 +293,7 @@ func TestCertificatesAreRenewedWithoutAGap(t *testing.T) {
 	if now := guids(brain.status("hello")); now[0] != before[0] || now[1] != before[1] || len(now) != 4 {
 		t.Errorf("got %v, before %v", now, before)
 	}
-	if code, _, errs := brain.lattice("cell", "revoke", "brain"); code != 13 || !strings.Contains(errs, "own process") {
+	if code, _, errs := brain.lattice("cell", "remove", "brain"); code != 13 || !strings.Contains(errs, "own process") {
 		t.Errorf("revoke of the brain's own cell: %d %s", code, errs)
 	}
 
@@ -329,7 +329,7 @@ func TestARevokedCellIsOutWithinSeconds(t *testing.T) {
 
 	old := c2.identity()
 	start := time.Now()
-	t.Log(strings.TrimSpace(brain.ltc("cell", "revoke", "c2")))
+	t.Log(strings.TrimSpace(brain.ltc("cell", "remove", "c2")))
 
 	eventually(t, 10*time.Second, "all four run on c1", func() string {
 		if got := perCell(brain.status("hello")); !maps.Equal(got, map[string]int{"c1": 4}) {
@@ -373,7 +373,7 @@ func TestARevokedCellIsOutWithinSeconds(t *testing.T) {
 		return ""
 	})
 
-	if code, _, errs := brain.lattice("cell", "revoke", "nobody"); code != 14 || !strings.Contains(errs, "nobody") {
+	if code, _, errs := brain.lattice("cell", "remove", "nobody"); code != 14 || !strings.Contains(errs, "nobody") {
 		t.Errorf("revoke of a stranger: %d %s", code, errs)
 	}
 }
@@ -388,7 +388,7 @@ func TestGossipKeyIsRotatedWithoutAStop(t *testing.T) {
 	key := func() string { return fmt.Sprint(brain.ring().Keys) }
 	first := key()
 	for range 3 {
-		t.Log(strings.TrimSpace(brain.ltc("gossip", "rotate")))
+		t.Log(strings.TrimSpace(brain.ltc("cluster", "gossip", "rotate")))
 	}
 
 	if key() == first || len(brain.ring().Keys) != 1 {
@@ -421,13 +421,13 @@ func TestGossipKeyIsRotatedWithoutAStop(t *testing.T) {
 	// One that is away misses it: frozen, as a machine asleep.
 	procs["c2"].cmd.Process.Signal(syscall.SIGSTOP)
 	eventually(t, long, "c2 is missed", func() string { return either(brain.cellStates()["c2"] != "ALIVE", "it is alive") })
-	brain.ltc("gossip", "rotate")
+	brain.ltc("cluster", "gossip", "rotate")
 	procs["c2"].cmd.Process.Signal(syscall.SIGCONT)
 	brain.waitCells(long, "c1", "c2")
 
 	// A brain that is killed in the middle goes on where it was.
 	procs["c2"].cmd.Process.Signal(syscall.SIGSTOP) // so that there is a middle
-	half := brain.start("gossip", "rotate")
+	half := brain.start("cluster", "gossip", "rotate")
 	eventually(t, long, "the rotation begins", func() string { return either(len(brain.ring().Keys) == 2, "one key") })
 	brain.procs[0].kill()
 	half.kill()

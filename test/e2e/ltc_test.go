@@ -97,15 +97,15 @@ image: lattice/hello
 no_routes: true
 `)
 
-	has(t, h.ltc("diff", "-f", file), "site would be created", "extra would be created")
+	has(t, h.ltc("project", "diff", "-f", file), "site would be created", "extra would be created")
 	has(t, h.ltc("apply", "-f", file, "--dry-run"), "start", "on "+h.name)
 	has(t, h.ltc("apply", "-f", file), "site created.", "extra created.")
 	h.mustGet("site."+domain, "/")
-	h.ltc("diff", "-f", file, "--exit-code")
+	h.ltc("project", "diff", "-f", file, "--exit-code")
 	h.ltc("create", "mine", "lattice/hello")
 
 	// An export without secrets, changed and applied again, keeps them.
-	exported := h.ltc("export", "site")
+	exported := h.ltc("app", "export", "site")
 	if strings.Contains(exported, "s3cr3t") {
 		t.Errorf("the export has a secret:\n%s", exported)
 	}
@@ -121,7 +121,7 @@ no_routes: true
 	}
 
 	has(t, h.ltc("status", "site", "--show-env"), `SECRET="s3cr3t"`)
-	if code := h.fails(1, "diff", "-f", file, "--prune", "--exit-code"); !strings.Contains(code, "there are differences") {
+	if code := h.fails(1, "project", "diff", "-f", file, "--prune", "--exit-code"); !strings.Contains(code, "there are differences") {
 		t.Errorf("got %s", code)
 	}
 
@@ -133,10 +133,10 @@ no_routes: true
 	h.mustGet("mine."+domain, "/")
 
 	// With its values, an export makes the same app again.
-	full := h.write("full.yaml", h.ltc("export", "site", "--show-env"))
+	full := h.write("full.yaml", h.ltc("app", "export", "site", "--show-env"))
 	h.ltc("remove", "site")
 	h.ltc("create", "-f", full)
-	if again := h.ltc("export", "site", "--show-env"); again != h.read(full) {
+	if again := h.ltc("app", "export", "site", "--show-env"); again != h.read(full) {
 		t.Errorf("got\n%s", again)
 	}
 	h.ltc("remove", "site")

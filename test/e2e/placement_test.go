@@ -21,13 +21,13 @@ func TestRebalanceUnderLoad(t *testing.T) {
 	if got := perCell(brain.status("hello")); got["c1"] != 4 {
 		t.Fatalf("instances by cell: %v, want all on c1", got)
 	}
-	if out := brain.ltc("rebalance", "--dry-run"); strings.Count(out, "c2") < 2 {
+	if out := brain.ltc("cluster", "rebalance", "--dry-run"); strings.Count(out, "c2") < 2 {
 		t.Errorf("to move:\n%s", out)
 	}
 
 	load := brain.load("hello", 200)
 	start := time.Now()
-	brain.ltc("rebalance")
+	brain.ltc("cluster", "rebalance")
 
 	eventually(t, 60*time.Second, "two on each cell", func() string {
 		if got := perCell(brain.status("hello")); got["c1"] != 2 || got["c2"] != 2 || len(brain.status("hello").Instances) != 4 {
@@ -49,7 +49,7 @@ func TestRebalanceUnderLoad(t *testing.T) {
 	if code != 11 || !strings.Contains(errs, "2 cells lack label gpu=*") {
 		t.Errorf("a label that no cell has: exit code %d, want 11 with the reason:\n%s", code, errs)
 	}
-	if code, out, _ := brain.lattice("simulate", "--live", "--lose", "c2"); code != 11 || !strings.Contains(out, "alone") {
+	if code, out, _ := brain.lattice("cluster", "simulate", "--live", "--lose", "c2"); code != 11 || !strings.Contains(out, "alone") {
 		t.Errorf("simulate the loss of c2: exit code %d, want 11:\n%s", code, out)
 	}
 }

@@ -84,7 +84,7 @@ func TestPrivateNetwork(t *testing.T) {
 		}
 	}
 
-	h.ltc("connect", "web.blog", "--to", "db.shop")
+	h.ltc("app", "connect", "web.blog", "--to", "db.shop")
 	eventually(t, time.Minute, "another project gets in after connect", func() string {
 		if got := h.answerFrom("web.blog", "db.shop"); got != "shop" {
 			return got
@@ -92,7 +92,7 @@ func TestPrivateNetwork(t *testing.T) {
 		return ""
 	})
 
-	h.ltc("disconnect", "web.blog", "--from", "db.shop")
+	h.ltc("app", "disconnect", "web.blog", "--from", "db.shop")
 	eventually(t, time.Minute, "another project is out after disconnect", func() string {
 		if got := h.answerFrom("web.blog", address.String()); got == "shop" {
 			return "it still gets an answer"
@@ -119,7 +119,7 @@ func TestPrivateNetwork(t *testing.T) {
 		return strings.TrimSpace(string(out))
 	}
 	eventually(t, time.Minute, "c2 reaches the database", func() string { return either(asks(c2) == "shop", "no answer") })
-	h.ltc("cell", "revoke", "c2")
+	h.ltc("cell", "remove", "c2")
 	eventually(t, 5*time.Second, "c2 is out", func() string { return either(asks(c2) == "", "it still gets an answer") })
 	answers("after a cell was revoked")
 

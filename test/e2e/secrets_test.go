@@ -80,7 +80,7 @@ func TestSecretsStaySecret(t *testing.T) {
 
 	h.ltc("backup", "--passphrase-file", passphrase, saved)
 	unpackBackup(t, saved)
-	h.ltc("support-bundle", "-o", filepath.Join(l.dir, "bundle.tar.gz"))
+	h.ltc("cluster", "support-bundle", "-o", filepath.Join(l.dir, "bundle.tar.gz"))
 	l.run("tar", "-C", l.dir, "-xzf", filepath.Join(l.dir, "bundle.tar.gz"))
 	viewer := strings.TrimSpace(h.ltc("user", "add", "vic"))
 	var shown bytes.Buffer

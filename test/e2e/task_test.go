@@ -301,8 +301,8 @@ func scheduleMakesTasks(t *testing.T, h *host) {
 		return fmt.Sprintf("%+v", s)
 	})
 
-	h.ltc("unschedule", "busy", "fresh")
-	h.ltc("schedule", "tick", "--remove")
+	h.ltc("schedule", "remove", "busy", "fresh")
+	h.ltc("schedule", "remove", "tick")
 	if out := h.ltc("schedules", "-o", "json"); strings.TrimSpace(out) != "[]" {
 		t.Errorf("left: %s", out)
 	}

@@ -95,7 +95,7 @@ func (c *trio) grow() *trio {
 // spread gives each machine one instance of the app.
 func (c *trio) spread() {
 	c.t.Helper()
-	c.machines[0].ltc("rebalance")
+	c.machines[0].ltc("cluster", "rebalance")
 	eventually(c.t, time.Minute, "each machine has an instance", func() string {
 		st := c.machines[0].status("web")
 		return either(len(perCell(st)) == 3 && len(st.Instances) == 3, fmt.Sprint(perCell(st)))

@@ -77,7 +77,7 @@ func TestUpgradeFromAnOlderBuild(t *testing.T) {
 		ltc user add ann --role viewer > /root/ann`)
 
 	state := func() []string {
-		out := brain.sh(`ltc export hello notes --show-env
+		out := brain.sh(`ltc app export hello notes --show-env
 			for list in "revisions hello" schedules "user list" "target list"; do ltc $list -o json; done
 			ltc status notes -o json | grep guid
 			ltc volumes -o json | grep -E '"(app|name|index|id|cell|state|folder)"' | tr -d ,

@@ -38,7 +38,7 @@ func (r *run) restoreBrain(change string) error {
 	brain := r.machines[0]
 	r.note("# on %s: kill -9 lattice, and start it again after the restore", brain.Name)
 	brain.KillLattice()
-	must(r.t, r.sh("lattice restore --force --passphrase-file $LAB/passphrase $LAB/brain.backup"))
+	must(r.t, r.sh("lattice brain restore --force --passphrase-file $LAB/passphrase $LAB/brain.backup"))
 	restored := time.Now()
 	r.releases = releases
 	r.rewound = true

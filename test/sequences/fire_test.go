@@ -41,7 +41,7 @@ func (r *run) burn(string) error {
 	m.KillLattice()
 	must(r.t, r.sh("lattice down --delete-data; rm -rf %s", strings.Join(mounted, " ")))
 	r.witness.allowRewind(mark, func(storeKey) bool { return true })
-	if err := r.sh("lattice restore %[1]s/offsite --passphrase-file %[1]s/passphrase --allow-path $LAB/srv", place); err != nil {
+	if err := r.sh("lattice brain restore %[1]s/offsite --passphrase-file %[1]s/passphrase --allow-path $LAB/srv", place); err != nil {
 		return mustSucceed(err)
 	}
 	return r.switchOff(m) // so that Lattice is a process of the lab again

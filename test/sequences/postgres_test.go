@@ -439,7 +439,7 @@ func (s *shop) burnAfterUpgrade() error {
 
 	m := s.machines[0]
 	m.KillLattice()
-	err := s.sh("lattice down --delete-data; lattice restore %[1]s/offsite --passphrase-file %[1]s/passphrase", s.offsite)
+	err := s.sh("lattice down --delete-data; lattice brain restore %[1]s/offsite --passphrase-file %[1]s/passphrase", s.offsite)
 	if err != nil {
 		return err
 	}

@@ -37,7 +37,7 @@ LATTICE_TOKEN=$token ltc ssh-key add ../%[1]s.pub && LATTICE_TOKEN=$token ltc sc
 	if err != nil || schedule.Task.Owner != (app.Owner{Project: project}) {
 		return violated(protectionLost, "the schedule hasn't passed to the project: %+v, %v", schedule.Task.Owner, err)
 	}
-	return r.sh("ltc schedule yearly.%s --remove && ltc user remove %s", project, name)
+	return r.sh("ltc schedule remove yearly.%s && ltc user remove %s", project, name)
 }
 
 // scaleWithNamedToken lets an invited colleague's token for CI scale the service, which must go on when both are gone.
