@@ -57,9 +57,9 @@ type Config struct {
 	// Accounts returns all users and named tokens. It must return quickly, and must not call the Scheduler.
 	Accounts func() []app.Principal
 
-	// Rights returns the current rights of the owner of a record that was stored at the time since, which may be zero. The
-	// function must return quickly, and must not call the Scheduler. It is only needed for tasks that run as an app.
-	Rights func(o app.Owner, since time.Time) app.Principal
+	// Rights returns the current rights of the owner of a record. The function must return quickly, and must not call the Scheduler.
+	// It is only needed for tasks that run as an app.
+	Rights func(app.Owner) app.Principal
 
 	RebalanceNewCells bool // move instances to cells that join, one at a time
 	// OpenRequests returns the open requests of an instance that was removed from the routers at the given time. Nil

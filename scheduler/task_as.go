@@ -3,7 +3,6 @@ package scheduler
 import (
 	"fmt"
 	"maps"
-	"time"
 
 	"lattice/app"
 )
@@ -44,7 +43,7 @@ func (s *Scheduler) runAsApp(t app.Task) (app.Task, error) {
 	if err := s.checkTaskConversions(t); err != nil {
 		return t, err
 	}
-	return t, s.mounts(app.ProjectOf(t.Name)).CheckRunAs(s.cfg.Rights(t.Owner, time.Time{}), t.App)
+	return t, s.mounts(app.ProjectOf(t.Name)).CheckRunAs(s.cfg.Rights(t.Owner), t.App)
 }
 
 // resolveTask is runAsApp for a new task or schedule. The caller doesn't hold s.mu.

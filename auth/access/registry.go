@@ -84,7 +84,7 @@ func (d Directory) buildByToken(token string, task func(name string) (app.Task, 
 		return t, nil
 	}
 
-	who := d.Resolve(t.Owner, t.CreatedAt)
+	who := d.Resolve(t.Owner)
 	if !who.CanEdit() || who.CheckSession(t) != nil {
 		return t, app.Unauthorized("%s started this build, but no longer has the rights for it", t.Owner.Name)
 	}

@@ -53,7 +53,7 @@ func (d Directory) Account(name string) app.Principal {
 func (d Directory) IsDamaged(name string) bool { return d.users.IsDamaged(name) }
 
 // Resolve returns the rights that the owner of a record has now. See app.Owner.Principal.
-func (d Directory) Resolve(o app.Owner, _ time.Time) app.Principal {
+func (d Directory) Resolve(o app.Owner) app.Principal {
 	return o.Principal(d.Account(o.Name))
 }
 

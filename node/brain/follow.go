@@ -58,7 +58,7 @@ func (l *leader) rehearseUpdate(ctx context.Context, a *app.App, v app.ImageVers
 
 // followRights is follow.Follower.Rights.
 func (l *leader) followRights(f app.Follow, project string) (app.Principal, error) {
-	who := l.directory.Resolve(f.Owner, f.Since)
+	who := l.directory.Resolve(f.Owner)
 	if who.CheckEdit(project) != nil {
 		return app.Principal{}, fmt.Errorf("%s set it up, but may no longer change the project %s: "+
 			"pass --follow to 'ltc update APP' again to take it over", f.By, project)
