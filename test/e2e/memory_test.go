@@ -13,7 +13,6 @@ import (
 	"lattice/app"
 	"lattice/internal/oomscore"
 	testlab "lattice/test/lab"
-	"lattice/test/releases"
 	"lattice/test/tier"
 )
 
@@ -101,7 +100,7 @@ func TestLeakSparesALargerProcess(t *testing.T) {
 	}
 }
 
-// Version 0.3.0 gave databases the same score as apps, and an upgrade doesn't restart them.
+// Databases that the last release has started keep their containers and their lower scores.
 func TestUpgradeProtectsRunningDatabases(t *testing.T) {
 	tier.Long(t, "upgrades")
 	t.Parallel()
@@ -113,11 +112,11 @@ func TestUpgradeProtectsRunningDatabases(t *testing.T) {
 	l := newLab(t, "a")
 	h := l.host("a")
 	now := l.binary
-	l.binary = releaseBinary(t, releases.V03)
+	l.binary = olderBinary(t)
 	older := h.start("up")
 	h.waitReady(older)
 	h.bring("cluster/redis", redis)
-	h.script(h.dir, `ltc service create managed redis --image cluster/redis
+	h.script(h.dir, `ltc database create managed redis --image cluster/redis
 		ltc create own cluster/redis -p 6379 --volume data:/data --no-routes -- redis-server
 		ltc create web lattice/hello`)
 	managed := h.status("managed").Instances[0].GUID

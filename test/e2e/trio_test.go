@@ -95,10 +95,15 @@ func (c *trio) grow() *trio {
 // spread gives each machine one instance of the app.
 func (c *trio) spread() {
 	c.t.Helper()
-	c.machines[0].ltc("cluster", "rebalance")
+
+	// The command's name differs between the releases that a trio can begin with.
+	if code, body := c.machines[0].api("POST", "/api/v1/rebalance", "{}", true); code/100 != 2 {
+		c.t.Fatalf("rebalance: %d %s", code, body)
+	}
 	eventually(c.t, time.Minute, "each machine has an instance", func() string {
 		st := c.machines[0].status("web")
-		return either(len(perCell(st)) == 3 && len(st.Instances) == 3, fmt.Sprint(perCell(st)))
+		isMoving := query[app.RebalanceStatus](c.machines[0], "/rebalance").Running
+		return either(!isMoving && len(perCell(st)) == 3 && len(st.Instances) == 3, fmt.Sprint(perCell(st)))
 	})
 }
 

@@ -73,6 +73,7 @@ func TestUpgradeOfEveryReleaseWithACell(t *testing.T) {
 		cell.waitReady(cell.start("cell"))
 		c.checkEverything()
 		if r == releases.Last() {
+			h.ltc("remove", "private-"+h.name)
 			c.deploy()
 			sameLines(t, "the containers after the upgrade and a deploy", before, c.containers())
 		}
@@ -207,7 +208,7 @@ func (c *usedCluster) awaitRequest(prefix, text string) {
 func (c *usedCluster) deploy() {
 	command := "ltc compose -f shop/compose.yaml up -d"
 	if c.release == releases.First {
-		command = "ltc apply -f shop/compose.yaml"
+		command = "ltc apply -f shop/compose.yaml --project default"
 	}
 	c.brain.script(c.files, command)
 }
@@ -231,7 +232,7 @@ func (c *usedCluster) goOnWorking(cell string) {
 	checks.CheckVolumeBackup(cell)
 
 	if c.release >= releases.V02 {
-		h.script(c.files, `ltc volume rollback album --force "$(ltc volume snapshots album -q | grep -o '[0-9t]*z-manual')"`)
+		h.script(c.files, `ltc volume rollback album "$(ltc volume snapshots album -q | grep -o '[0-9t]*z-manual')"`)
 		c.awaitFile(h, "album", "/data/photo", "in the snapshot")
 	}
 	if c.release >= releases.V03 {
