@@ -52,14 +52,6 @@ func (c *composeCmd) ps() *cobra.Command {
 			return err
 		}
 
-		if *former != cmdutil.AsTable {
-			apps, err := inspect.Services(cmd.Context(), e, p, only, true)
-			if err != nil {
-				return err
-			}
-			return former.Encode(c.st.Out, map[string]any{"apps": hideAllEnv(apps), "tasks": []app.Task{}})
-		}
-
 		apps, err := inspect.Services(cmd.Context(), e, p, nil, true)
 		if err != nil {
 			return err
