@@ -3,6 +3,7 @@ package e2e
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -60,11 +61,16 @@ func (p *oldProjects) fill(name, directories string) {
 	p.ltc("exec", name, "--", "sh", "-c", "for d in "+directories+"; do echo $d >/$d/file; done")
 }
 
-// checkFilled fails unless an app has the files from fill.
+// checkFilled fails unless an app has the files from fill. It waits, because an upgrade may replace the container.
 func (p *oldProjects) checkFilled(name, directories string) {
 	p.t.Helper()
-	p.running(name, 1, anywhere)
-	has(p.t, p.ltc("exec", name, "--", "sh", "-c", "for d in "+directories+"; do echo -n $(cat /$d/file)' '; done"), directories)
+	eventually(p.t, long, name+" has its files", func() string {
+		_, out, errs := p.lattice("exec", name, "--", "sh", "-c", "for d in "+directories+"; do cat /$d/file; done")
+		if slices.Equal(strings.Fields(out), strings.Fields(directories)) {
+			return ""
+		}
+		return "got " + out + errs
+	})
 }
 
 func (p *oldProjects) upgrade() {
@@ -110,7 +116,7 @@ func testUpgradeKeepsComposeProjects(t *testing.T, r releases.Release) {
 		images["db.blog"] = p.status("db.blog").App.Digest
 	}
 	containers := guids(p.status("db.shop"))
-	hostname := p.ltc("exec", "db.shop", "--", "hostname")
+	hostname := p.ltc("exec", "db.shop", "--", "cat", "/proc/sys/kernel/hostname")
 	p.compose("blog", "down")
 
 	newer, err := mutate.Append(boxImage(t), mutate.Addendum{History: v1.History{EmptyLayer: true, Comment: "newer"}})
@@ -140,7 +146,7 @@ func testUpgradeKeepsComposeProjects(t *testing.T, r releases.Release) {
 	}
 	p.checkFilled("db.shop", "named anonymous copied")
 	if r == releases.V01 {
-		has(t, p.ltc("exec", "db.shop", "--", "hostname"), hostname)
+		has(t, p.ltc("exec", "db.shop", "--", "cat", "/proc/sys/kernel/hostname"), hostname)
 	}
 
 	p.compose("blog", "up -d")
