@@ -214,10 +214,12 @@ func (e Endpoint[In, Out]) At(args ...string) Endpoint[In, Out] {
 // e doesn't declare the parameter.
 func (e Endpoint[In, Out]) With(name string, value any) Endpoint[In, Out] {
 	e.query = e.queryWith(name, value)
-	if p, _ := e.Param(InQuery, name); len(e.query[name]) > 0 {
-		return e.Needing(p.Since)
+	if len(e.query[name]) == 0 {
+		return e
 	}
-	return e
+
+	p, _ := e.Param(InQuery, name)
+	return e.Needing(p.Since)
 }
 
 func (t Target) queryWith(name string, value any) url.Values {

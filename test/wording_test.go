@@ -18,7 +18,7 @@ import (
 // textReaders lists the functions that may look into a message, as TOP-LEVEL-DIRECTORY.FUNCTION, by why they may.
 var textReaders = map[string]string{
 	"another program or a library has written the text": `
-		api.LogInWithPassword api.decodeError api.explainRefusal api.networkError apply.composeError apply.parseFormat
+		api.decodeError api.networkError apply.composeError apply.parseFormat
 		apply.Reword apply.lineOf
 		cells.Format cells.explainError cells.explainMissingGit cells.init cells.isDiskFull cells.newStartError
 		cells.pullErrorMessage cells.trimNoise
@@ -31,6 +31,9 @@ var textReaders = map[string]string{
 
 	"it reads the access log, whose formats don't change, and a test checks it against the router": `
 		app.parseText`,
+
+	"it reads the first line of a file that past releases have written": `
+		store.ConvertInstalledConfig`,
 
 	"it only rearranges a message, or looks for a name in it": `
 		app.Findings cells.registryMessage cli.startHint cloudfoundry.createDesired cloudfoundry.parseManifestApp store.noRoom`,

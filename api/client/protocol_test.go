@@ -76,7 +76,11 @@ func deploying(r api.DeployUpload) request {
 }
 
 func TestOldBrainsAreRecognized(t *testing.T) {
-	const unsupported, oldest, current = app.OldestProtocol - 1, app.OldestProtocol, app.CurrentProtocol
+	const (
+		unsupported = app.OldestProtocol - 1
+		oldest      = app.OldestProtocol
+		current     = app.CurrentProtocol
+	)
 	read := func(ctx context.Context, c *Client) error { return errorOf(c.Apps(ctx)) }
 	change := func(ctx context.Context, c *Client) error { return c.RemoveUser(ctx, "ann") }
 	purge := func(ctx context.Context, c *Client) error { return c.PurgeVolume(ctx, "id") }
