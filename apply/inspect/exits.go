@@ -77,7 +77,7 @@ func ExitCode(in app.Instance) int {
 	switch {
 	case in.LastExit != nil:
 		return in.LastExit.Code
-	case in.Succeeded(): // its cell has an earlier version
+	case in.Succeeded(): // only the containers of Compose services record their exits
 		return 0
 	}
 	return 1
