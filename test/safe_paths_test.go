@@ -50,7 +50,7 @@ func trustedPaths() map[string]string {
 		"runs with the rights of the user who names the files": `
 			apply/template/directory.go apply/export/export.go:ToDirectory apply/source/checkout.go:CheckoutOf
 			cli/... test/bench/... test/e2e/... test/lab test/run test/gittest test/acmetest test/clustertest examples/...
-			test/host/image
+			test/host/image test/releases
 			cells/containerd/bundle cells/logship/logshiptest internal/diskspace/disktest
 			internal/tarball/tarball.go:tree internal/tarball/tarball.go:WriteLink
 			internal/tarball/extract.go:isFile registry/archive/save.go

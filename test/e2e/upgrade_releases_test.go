@@ -58,7 +58,8 @@ func TestUpgradeOfEveryReleaseWithACell(t *testing.T) {
 	tier.Long(t, "upgrades")
 	forEachRelease(t, func(t *testing.T, r releases.Release) {
 		c := newUsedCluster(t, r, "cell", "late")
-		h, cell, late := c.brain, c.host("cell"), c.host("late")
+		h := c.brain
+		cell, late := c.host("cell"), c.host("late")
 		brainNode := h.start("brain")
 		h.waitReady(brainNode)
 		cellNode := cell.start("cell", "--join", h.addr, "--token", strings.TrimSpace(h.ltc("token", "create")))

@@ -2,14 +2,14 @@ package releases
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"slices"
 	"strings"
-
-	"golang.org/x/crypto/ssh"
 
 	"lattice/api"
 	"lattice/app"
@@ -98,12 +98,10 @@ func (c *checker) users() {
 }
 
 func (c *checker) keys() {
-	public, _, _, _, err := ssh.ParseAuthorizedKey([]byte(c.file("ssh-key.pub")))
-	if err != nil {
-		c.T.Fatal(err)
-	}
+	public := strings.Fields(c.file("ssh-key.pub"))[1]
+	fingerprint := sha256.Sum256(c.got(base64.StdEncoding.DecodeString(public)))
 	keys := each(c.got(c.admin.SSHKeys(c.ctx)), func(k api.SSHKey) string { return k.Name + " " + k.Fingerprint })
-	c.expect("the SSH keys", "[laptop "+ssh.FingerprintSHA256(public)+"]", keys)
+	c.expect("the SSH keys", "[laptop SHA256:"+base64.RawStdEncoding.EncodeToString(fingerprint[:])+"]", keys)
 
 	token := find(c.got(c.admin.JoinTokens(c.ctx)), func(t api.JoinTokenStatus) bool { return t.Uses == 3 })
 	c.expect("the join token", "valid", token.State)
