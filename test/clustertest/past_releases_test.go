@@ -35,6 +35,7 @@ func TestDataOfEveryRelease(t *testing.T) {
 		})
 
 		t.Run(r.String()+"/backups", func(t *testing.T) {
+			needs.Root(t) // to restore the owners of files
 			needs.Programs(t, "restic")
 			withDataOf(t, r, func(t *testing.T, dir string) {
 				checks := startOnDataOf(t, r, dir, func(dataDir string) { restoreBackupsOf(t, r, dir, dataDir) })
