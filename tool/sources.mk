@@ -44,8 +44,9 @@ lint-staticcheck:
 	@$(GO) tool staticcheck ./...
 
 .PHONY: docs
-docs: ## write the reference of the commands to docs/reference/commands, and api/openapi.yaml
+docs: ## write the reference of the commands, api/openapi.yaml and the list of stored types
 	$(GO) test ./api/server -run '^TestOpenAPIIsUpToDate$$' -update
+	$(GO) test ./test -run '^TestStoredTypesLoseNoField$$' -update
 	@rm -rf build/reference
 	$(GO) run . docs --markdown build/reference
 	@rm -rf docs/reference/commands && mv build/reference docs/reference/commands
