@@ -100,6 +100,7 @@ func operations() []operation {
 		{name: "crash", do: (*run).crash},
 		{name: "drain", possible: (*run).canDrain, do: (*run).drain},
 		{name: "kill", variants: []string{"brain", "cell"}, do: (*run).kill},
+		{name: "migrate", do: (*run).migrate},
 		{name: "lose", variants: []string{"home", "other", "failover"}, possible: (*run).canLose, do: (*run).lose},
 	}
 }

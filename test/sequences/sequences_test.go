@@ -55,9 +55,9 @@ var fixedSequences = [][]string{
 		"1 namesakes: apply redirect variable/apply logs/kill pause",
 		"1 named checks: up dashboard-form dashboard-edit dashboard-stop dashboard-remove delete-data",
 		"1 named project-dir snapshots checks: up fork/create fork/deploy fork/dev fork/remove",
-		"1 named checks: up overlap/up overlap/backup database/bind rename/push database/import",
+		"1 named checks: up overlap/up overlap/backup database/bind rename/push migrate database/import",
 		"1 members: apply crash variable/dashboard",
-		"1 namesakes checks: up sleep/stop kill/brain sleep/stop kill/brain",
+		"1 namesakes checks: up sleep/stop kill/brain sleep/stop migrate",
 	},
 	{
 		"3 host-dir checks: up drain image/up lose/home apply",

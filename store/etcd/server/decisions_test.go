@@ -9,7 +9,7 @@ import (
 	"lattice/store/etcd/server/control"
 )
 
-// peers makes members a, b and so on, from one word each: ok, learner, dead, full, behind, or idle if its brain is unwilling.
+// peers makes members a, b and so on, from one word each: ok, learner, dead, full, behind, newer, or idle if its brain is unwilling.
 func peers(words string) (all []control.Peer) {
 	for i, w := range strings.Fields(words) {
 		p := control.Peer{Name: string(rune('a' + i)), Learner: w == "learner", Full: w == "full", Willing: w != "idle"}
@@ -18,6 +18,8 @@ func peers(words string) (all []control.Peer) {
 			p.Problem = w
 		case "behind":
 			p.Lag = 50
+		case "newer":
+			p.Schema = 1
 		}
 		all = append(all, p)
 	}
@@ -41,6 +43,7 @@ func TestDecisionsOfMemberA(t *testing.T) {
 		{"ok ok ok", "abc", "b", "[]"},
 		{"ok behind ok", "abc", "c", "[]"},
 		{"ok idle behind", "abc", "c", "[]"},
+		{"ok ok newer", "abc", "c", "[]"},
 		{"ok dead idle", "b", "c", "[]"},
 		{"full ok ok", "a", "b", "[]"},
 		{"ok full dead", "", "", "[b]"},
