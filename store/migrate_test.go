@@ -195,7 +195,7 @@ func TestNewerStoreIsRefusedUntouched(t *testing.T) {
 	before := filesIn(t, filepath.Dir(path))
 	_, err := store.Open(path)
 	for _, err := range []error{err, store.CheckSchema(path)} {
-		if !errors.Is(err, app.ErrConflict) || !strings.Contains(err.Error(), "install the newer version again") {
+		if !errors.Is(err, app.ErrNewerFormat) || !strings.Contains(err.Error(), "use the version that wrote it") {
 			t.Errorf("got %v", err)
 		}
 	}
@@ -227,7 +227,8 @@ func (f dyingFile) Commit(b table.Batch) error {
 	}
 
 	err := f.File.Commit(b)
-	if *f.commits--; *f.commits == 0 {
+	*f.commits--
+	if *f.commits == 0 {
 		return errors.New("killed")
 	}
 	return err

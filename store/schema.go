@@ -35,8 +35,8 @@ func SchemaOf(values map[string][]byte) (int, error) {
 		return 0, app.Invalid("the number of the store's schema is damaged: restore a backup with `lattice brain restore --force FILE`")
 	}
 	if schema > Schema {
-		return 0, app.Conflict("the store has schema %d, from a newer version of Lattice, and this version only reads up to schema %d: "+
-			"install the newer version again, or restore a backup from before the upgrade with `lattice brain restore --force FILE`", schema, Schema)
+		return 0, fmt.Errorf("%w, or go back to a backup from before the upgrade with `lattice brain restore --force FILE`",
+			app.CheckFormat("the store", schema, Schema))
 	}
 	return schema, nil
 }
@@ -55,7 +55,7 @@ func CheckSchema(path string) error {
 	}
 	defer db.Close()
 
-	if _, err := (&File{db: db}).schema(); errors.Is(err, app.ErrConflict) {
+	if _, err := (&File{db: db}).schema(); errors.Is(err, app.ErrNewerFormat) {
 		return fmt.Errorf("open %s: %w", path, err)
 	}
 	return nil

@@ -20,5 +20,5 @@ func CheckDataDir(dir string) error {
 	if LockOwner(dir) != 0 {
 		return nil
 	}
-	return store.CheckSchema(filepath.Join(dir, "brain", "brain.db"))
+	return store.CheckSchema(filepath.Join(dir, "brain", store.FileName))
 }

@@ -58,7 +58,7 @@ func TestNextLeaderFinishesAMigrationThatNoCommitHolds(t *testing.T) {
 	b = begin()
 	wantValues(t, b, "migration/", nil)
 	check(t, b.Commit(table.Batch{store.SchemaKey: fmt.Append(nil, store.Schema+1)}))
-	if _, err := store.New(b, key, t.TempDir()); !errors.Is(err, app.ErrConflict) {
+	if _, err := store.New(b, key, t.TempDir()); !errors.Is(err, app.ErrNewerFormat) {
 		t.Errorf("a newer schema: got %v", err)
 	}
 }

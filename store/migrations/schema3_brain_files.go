@@ -19,7 +19,8 @@ const kindFiles = "files"
 
 // brainFiles are the files in a brain's directory that belong to a store of schema 1.
 var brainFiles = []string{
-	"secrets.json", "users.json", "ca.key", "apps-ca.key", "ssh_host_key", "ssh_keys", "registries.json", "registries.key", "images/built.json",
+	"secrets.json", "users.json", "ca.key", "apps-ca.key", "ssh_host_key", "ssh_keys",
+	"registries.json", "registries.key", "images/built.json",
 }
 
 // certificates are read with brainFiles, but stay, because clients use them.

@@ -84,6 +84,9 @@ func RestoreWith(cfg config.Common, r io.Reader, replace bool, prepare func(*sto
 	if done.Info, err = extract(r, fresh); err != nil {
 		return RestoreResult{}, fmt.Errorf("read the backup: %w", err)
 	}
+	if err := migrations.BrainDirectory.Migrate(fresh); err != nil {
+		return RestoreResult{}, fmt.Errorf("read the backup: %w", err)
+	}
 
 	done.Several = done.Several || quorum.Several(dir)
 	if done.Apps, err = verifyBackup(fresh, done.Several); err != nil {
