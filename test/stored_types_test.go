@@ -20,7 +20,7 @@ var update = flag.Bool("update", false, "add new fields to "+storedTypesFile)
 
 const (
 	storedTypesFile   = "store/migrations/stored_types.txt"
-	storedTypesHeader = "# The types that Lattice stores, and their fields. 'make docs' adds new ones; see \"Change what is stored\" in CONTRIBUTING.md.\n"
+	storedTypesHeader = "# The types that Lattice stores, and their fields. 'make docs' adds new ones. CONTRIBUTING.md says more.\n"
 )
 
 // Stored types are found by their use: as the type argument of one of storingGenerics, or as the last argument of one of storingCalls.
@@ -31,7 +31,8 @@ var (
 
 	otherStoredTypes = []string{
 		"app.DatabaseBackup", "app.Event", "app.ReleaseSource", "auth.Keyring", "cells/agent.recordFile", "cells/backup.notes",
-		"cells/lease.state", "cli/cmdutil.targetConfig", "leader/deploys.entry", "logs.state", "node/history.update", "node/replica/backup.Info",
+		"cells/lease.state", "cells/volumes.record", "cli/cmdutil.targetConfig", "leader/deploys.entry", "logs.state",
+		"node/history.update", "node/replica/backup.Info",
 	}
 )
 
