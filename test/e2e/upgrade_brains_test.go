@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"bytes"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -40,13 +39,12 @@ func newAgingTrio(t *testing.T, older string) *agingTrio {
 // schema returns the schema of the store, as the leader saves it for a backup.
 func (h *host) schema() (schema int) {
 	h.t.Helper()
-	cl, err := h.in.Client()
-	check(h.t, err)
-	defer cl.Close()
-	var saved bytes.Buffer
-	check(h.t, cl.Snapshot(h.t.Context(), &saved))
+	code, saved := h.api("GET", "/api/v1/store", "", true)
+	if code != 200 {
+		h.t.Fatalf("get the store: %d %s", code, saved)
+	}
 
-	db, err := bolt.Open(h.write("snapshot.db", saved.String()), 0o600, &bolt.Options{ReadOnly: true})
+	db, err := bolt.Open(h.write("snapshot.db", saved), 0o600, &bolt.Options{ReadOnly: true})
 	check(h.t, err)
 	defer db.Close()
 	check(h.t, db.View(func(tx *bolt.Tx) (err error) {
