@@ -101,11 +101,25 @@ func (m migrator) begin(from int) (done Migration, err error) {
 		return Migration{}, m.backend.Commit(changes)
 	}
 
-	done = Migration{From: from, Copy: filepath.Join(m.dir, fmt.Sprint(CopyPrefix, from))}
+	// The copy comes last before the decision, so that attempts which fail leave none behind.
+	if err := m.stage(changes); err != nil {
+		return Migration{}, err
+	}
+
+	done = Migration{From: from, Copy: freeCopyName(m.dir, from)}
 	if err := writeCopy(done.Copy, m.key, input); err != nil {
 		return Migration{}, fmt.Errorf("keep a copy of it in %s: %w", done.Copy, err)
 	}
-	return done, m.stage(changes)
+
+	// Versions that don't read the schema in etcd notice it by the row with the key of the secrets.
+	decision := table.Batch{SchemaKey: schemaMarker(Schema)}
+	if value, changes := changes[migrations.SecretsKeyRow]; changes {
+		decision[migrations.SecretsKeyRow] = value
+	}
+	if err = m.backend.Commit(decision); errors.Is(err, app.ErrDiskFull) {
+		return Migration{}, errors.Join(err, os.RemoveAll(done.Copy))
+	}
+	return done, err
 }
 
 // loadUnstaged returns the backend's values, after deleting what an earlier attempt has staged.
@@ -155,23 +169,14 @@ func convert(values map[string][]byte, key *keyfile.Key, from int, now time.Time
 	return changes, nil
 }
 
-// stage stages the changes, and then sets the schema. A deletion is staged as an empty value, which no encrypted value is.
+// stage takes the first step. A deletion is staged as an empty value, which no encrypted value is.
 func (m migrator) stage(changes table.Batch) error {
 	// The schema is staged too, so that finish always has something that tells it to run.
 	staged := table.Batch{stagedKey(Schema, SchemaKey): schemaMarker(Schema)}
 	for name, value := range changes {
 		staged[stagedKey(Schema, name)] = append([]byte{}, value...)
 	}
-	if err := commitInParts(m.backend, staged); err != nil {
-		return err
-	}
-
-	// Versions that don't read the schema in etcd notice it by the row with the key of the secrets.
-	decision := table.Batch{SchemaKey: schemaMarker(Schema)}
-	if value, changes := changes[migrations.SecretsKeyRow]; changes {
-		decision[migrations.SecretsKeyRow] = value
-	}
-	return m.backend.Commit(decision)
+	return commitInParts(m.backend, staged)
 }
 
 func stagedKey(schema int, name string) string {
@@ -229,11 +234,24 @@ func commitInParts(to Backend, b table.Batch) error {
 	return to.Commit(part)
 }
 
+// freeCopyName returns the path for a copy of a store with a schema. An earlier copy may have what a user has gone back from.
+func freeCopyName(dir string, schema int) string {
+	first := filepath.Join(dir, fmt.Sprint(CopyPrefix, schema))
+	for path, n := first, 2; ; path, n = fmt.Sprintf("%s.%d", first, n), n+1 {
+		if _, err := os.Lstat(path); err != nil {
+			return path
+		}
+	}
+}
+
 // writeCopy makes dir a directory with a File that has the values, and with its key. So the copy is as secret as the store, and
-// still opens after the store has got another key. An earlier copy is replaced, because the store has gone on from there.
+// still opens after the store has got another key.
 func writeCopy(dir string, key *keyfile.Key, values map[string][]byte) error {
 	fresh := filepath.Join(filepath.Dir(dir), "."+filepath.Base(dir))
 	defer os.RemoveAll(fresh)
+	if err := os.RemoveAll(fresh); err != nil {
+		return err
+	}
 	if err := atomicfile.MkdirAll(fresh, 0o700); err != nil {
 		return noteFullDisk(err)
 	}
@@ -245,7 +263,7 @@ func writeCopy(dir string, key *keyfile.Key, values map[string][]byte) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(f.Close(), atomicfile.SyncDir(fresh), os.RemoveAll(dir)); err != nil {
+	if err := errors.Join(f.Close(), atomicfile.SyncDir(fresh)); err != nil {
 		return err
 	}
 	return renameDurably(fresh, dir)

@@ -16,6 +16,7 @@ import (
 	"lattice/internal/keyfile"
 	"lattice/internal/table"
 	"lattice/store"
+	"lattice/store/storetest"
 )
 
 const secretsFile = `{"admin":"marker-admin","gossip":{"revision":1,"keys":["a2V5"]},"cells":{"c1":{"join":"j"}}}`
@@ -311,6 +312,25 @@ func TestMigrationKeepsDamagedRows(t *testing.T) {
 	writeBolt(t, path, map[string][]byte{"cluster/secrets-key": []byte("garbage")})
 	if _, err := store.Open(path); err == nil || !strings.Contains(err.Error(), "the key of the secrets is damaged") {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestEarlierCopyIsNeverReplaced(t *testing.T) {
+	path := unmigratedStore(t, map[string]string{"cluster/id": "id", "notes/one": "1"}, 0)
+	first := open(t, path)
+	if err := errors.Join(first.Write(table.Batch{"notes/one": []byte("2")}), first.Close()); err != nil {
+		t.Fatal(err)
+	}
+
+	storetest.SetSchema(t, path, 2)
+	second := open(t, path)
+	for dir, want := range map[string]string{first.Migration().Copy: "1", second.Migration().Copy: "2"} {
+		if got := rowsOf(t, open(t, filepath.Join(dir, store.FileName)), "notes")["one"]; string(got) != want {
+			t.Errorf("%s has %s, want %s", dir, got, want)
+		}
+	}
+	if first.Migration().Copy == second.Migration().Copy {
+		t.Error("both copies have one name")
 	}
 }
 

@@ -4,11 +4,13 @@ package storetest
 import (
 	"errors"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
 	"go.etcd.io/bbolt"
 
+	"lattice/internal/table"
 	"lattice/store"
 )
 
@@ -47,6 +49,18 @@ func Damage(t testing.TB, path string, keys ...string) {
 	})
 
 	if err := errors.Join(err, db.Close()); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// SetSchema changes the schema that the store at path, which must be closed, claims to have. The later migrations then run again.
+func SetSchema(t testing.TB, path string, schema int) {
+	t.Helper()
+	f, err := store.OpenFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(f.Commit(table.Batch{store.SchemaKey: []byte(strconv.Itoa(schema))}), f.Close()); err != nil {
 		t.Fatal(err)
 	}
 }
