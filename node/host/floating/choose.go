@@ -79,3 +79,9 @@ func decide(self router, others []router) action {
 
 	return claim
 }
+
+// mayHaveRival reports whether another router could take the address over at the same moment as self, which is the successor. That
+// happens if it wins a tie, and has only missed a ping, or has become able a moment ago. Connections would then go to both in turn.
+func mayHaveRival(self router, others []router) bool {
+	return slices.ContainsFunc(others, func(r router) bool { return r.name < self.name && !r.state.Holds() })
+}

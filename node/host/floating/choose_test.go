@@ -95,3 +95,17 @@ func fitness(c condition) app.FloatingState {
 	c.holds = false
 	return c.state()
 }
+
+func TestOnlyTheFirstStandbyTakesOverAtOnce(t *testing.T) {
+	self := router{"b", app.FloatingStandby}
+	for rival, want := range map[router]bool{
+		{"a", app.FloatingLeaving}: false,
+		{"a", app.FloatingStandby}: true,
+		{"a", app.FloatingUnable}:  true,
+		{"c", app.FloatingStandby}: false,
+	} {
+		if got := mayHaveRival(self, []router{rival}); got != want {
+			t.Errorf("beside %v: got %v", rival, got)
+		}
+	}
+}

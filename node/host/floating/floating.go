@@ -46,6 +46,7 @@ const (
 	preemptTimeout = 2 * calmInterval // for that holder to notice the duplicate
 
 	overlap         = 500 * time.Millisecond // for which a router that has handed over still sends the responses that are due
+	rivalWait       = interval               // for another router that may consider itself the successor
 	handoverTimeout = 3 * time.Second        // for a successor, when the router stops
 )
 
@@ -120,6 +121,7 @@ type address struct {
 
 	ours         bool      // a router of this cluster had the address last, as far as this router knows
 	missingSince time.Time // since when mayPreempt has been true at every step; zero: it isn't
+	offeredSince time.Time // since when this router has been the successor at every step; zero: it isn't
 	preempted    time.Time // when the router last took the address from a holder that was cut off
 }
 
@@ -205,11 +207,17 @@ func (a *address) step() error {
 	missingSince := cmp.Or(a.missingSince, time.Now())
 	a.missingSince = time.Time{}
 
+	offeredSince := cmp.Or(a.offeredSince, time.Now())
+	a.offeredSince = time.Time{}
+
 	switch decide(self, a.others) {
 	case claim:
 		err = a.claim(l, members, missingSince)
 	case takeOver:
-		err = a.take(l)
+		a.offeredSince = offeredSince
+		if !mayHaveRival(self, a.routersIn(members)) || time.Since(offeredSince) >= rivalWait {
+			err = a.take(l)
+		}
 	case keep:
 		err = a.keep(l, c.alone)
 	case offer:
@@ -238,17 +246,25 @@ func (a *address) isAlone(members []cluster.Member) bool {
 	return time.Since(a.cutOff) < calmAfter
 }
 
+// routersIn returns the other routers, as gossip describes them.
+func (a *address) routersIn(members []cluster.Member) (others []router) {
+	for _, m := range members {
+		if state, ok := m.Meta.Floating[a.ip]; ok && m.Name != a.members.Name() {
+			others = append(others, router{m.Name, state})
+		}
+	}
+	return others
+}
+
 // living returns the other routers. Higher-ranked routers are pinged in turn until the first answer, because gossip
 // takes seconds to notice a death, and longer in a large cluster.
 func (a *address) living(self router, members []cluster.Member) (others []router) {
 	byName := map[string]cluster.Member{}
 	for _, m := range members {
-		if state, ok := m.Meta.Floating[a.ip]; ok && m.Name != self.name {
-			others = append(others, router{m.Name, state})
-			byName[m.Name] = m
-		}
+		byName[m.Name] = m
 	}
 
+	others = a.routersIn(members)
 	for {
 		chosen := choose(self, others)
 		if chosen == self || a.members.Answers(byName[chosen.name]) {
