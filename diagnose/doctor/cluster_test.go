@@ -1,6 +1,7 @@
 package doctor_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -128,6 +129,23 @@ func TestLaggingMachinesAreNamed(t *testing.T) {
 		}
 		if (got == "") != (want == "") || !strings.HasSuffix(got, want) {
 			t.Errorf("protocol %d: got %q, want %q", protocol, got, want)
+		}
+	}
+}
+
+func TestBrainThatIsOlderThanTheLeaderIsNamed(t *testing.T) {
+	for leader, want := range map[string]string{"new": "can't lead, or be recovered: brain old", "old": ""} {
+		brains := []app.Brain{{Name: "new", Protocol: app.CurrentProtocol}, {Name: "old", Protocol: app.OldestProtocol}}
+		brains[slices.IndexFunc(brains, func(b app.Brain) bool { return b.Name == leader })].Role = app.BrainLeader
+
+		got := ""
+		for _, f := range doctor.Cluster(doctor.ClusterInput{Now: now, Brains: brains}) {
+			if f.Check == "upgrade" {
+				got = f.Message
+			}
+		}
+		if (got == "") != (want == "") || !strings.HasSuffix(got, want) {
+			t.Errorf("with the %s one as the leader: got %q, want %q", leader, got, want)
 		}
 	}
 }
