@@ -65,13 +65,24 @@ func (b *brain) readyInfo(ctx context.Context) Ready {
 	if l := b.leader.Load(); l != nil {
 		r.Token = l.directory.AdminToken()
 		r.HasApps = len(l.sched.Statuses()) > 0
-		if m := l.store.Migration(); m.From != 0 {
-			r.Note = strings.TrimSpace(r.Note + "\nThe brain's store was converted for this version. Its former content is in " + m.Copy + ".")
-		}
+		r.Note = strings.TrimSpace(r.Note + "\n" + l.storeNote())
 	} else if stored, err := Access(b.cfg); err == nil {
 		r.Token = stored.Token
+		r.HasApps = true
 	}
 	return r
+}
+
+// storeNote tells the user what has happened to the store at the start of the term, or returns "".
+func (l *leader) storeNote() string {
+	if l.hasLostStore {
+		return "The brain's store was missing, so it has begun an empty one. Restore a backup with 'lattice brain restore --force FILE', " +
+			"or take over the apps that still run with 'ltc cluster adopt'."
+	}
+	if m := l.store.Migration(); m.From != 0 {
+		return "The brain's store was migrated for this version. Its former content is in " + m.Copy + "."
+	}
+	return ""
 }
 
 // joinAddress returns the address for --join, without the API's default port.

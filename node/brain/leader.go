@@ -57,6 +57,8 @@ type leader struct {
 	roster *quorum.Roster
 	term   app.Term
 
+	hasLostStore bool // the store is new, but the brain has had another
+
 	settings state.Settings
 	cfg      config.BrainConfig // the brain's configuration, with the cluster's settings applied
 

@@ -45,7 +45,7 @@ type Ready struct {
 	Service   bool // started by systemd, so that output goes to the journal
 
 	CloudFoundry bool // the API also serves the cf command line
-	HasApps      bool // as far as this brain knows
+	HasApps      bool // or may have some: only the leader knows
 	IsLocalOnly  bool // see api.Info
 }
 

@@ -101,6 +101,7 @@ func (l *leader) setOptions(options map[string]string) error {
 
 // openState loads the settings, and who may do what: the CAs, tokens, cells, users, logins and SSH keys.
 func (l *leader) openState() error {
+	l.hasLostStore = state.IsReplacement(l.store, l.dir)
 	err := state.Prepare(l.store, l.dir)
 	if err != nil {
 		return err

@@ -17,6 +17,7 @@ import (
 	"strings"
 	"time"
 
+	"lattice/api"
 	"lattice/api/client"
 	"lattice/app"
 	"lattice/cells/containerd"
@@ -149,6 +150,9 @@ func writeTar(
 	return label, t.Close()
 }
 
+var errOtherVersion = app.Conflict("this program can't reach the brain that runs here, which may be too old for it: " +
+	"make the backup with the program that the brain runs, or stop Lattice first")
+
 // storeSnapshot returns a copy of the store, from the leader if this brain is running
 // and otherwise from its disk.
 func storeSnapshot(ctx context.Context, cfg config.BrainConfig) ([]byte, error) {
@@ -159,8 +163,7 @@ func storeSnapshot(ctx context.Context, cfg config.BrainConfig) ([]byte, error) 
 			return nil, err
 		}
 		if offer.Token == "" {
-			return nil, app.Conflict("the brain that runs on this machine can't be reached: stop Lattice and try again, " +
-				"or back it up with the version that it runs")
+			return nil, errOtherVersion
 		}
 
 		client, err := client.New(client.Config{URL: offer.LocalAPI, Token: offer.Token, CA: offer.CA, Net: cfg.Net})
@@ -170,6 +173,9 @@ func storeSnapshot(ctx context.Context, cfg config.BrainConfig) ([]byte, error) 
 		defer client.Close()
 
 		err = client.Snapshot(ctx, &b)
+		if errors.Is(err, api.ErrOldBrain) {
+			return nil, errOtherVersion
+		}
 		if errors.Is(err, app.ErrNoLeader) {
 			return nil, fmt.Errorf("%w; to back up what this brain has, stop Lattice on it and try again", err)
 		}

@@ -32,6 +32,17 @@ func Prepare(store table.Store, dir string) error {
 	return nil
 }
 
+// IsReplacement reports whether a store is new although the brain in dir has had one. It must be called before Prepare.
+func IsReplacement(store table.Store, dir string) bool {
+	trust, err := store.Rows(auth.KindTrust)
+	if err != nil || len(trust) > 0 {
+		return false
+	}
+
+	_, err = ReadCopy(dir)
+	return err == nil
+}
+
 // repair takes the rows that are damaged in the store from the Copy, and all rows if the store is new, so that cells and
 // clients still trust a brain that has lost its store.
 func repair(store table.Store, dir string) error {

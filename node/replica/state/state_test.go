@@ -116,6 +116,14 @@ func TestTheCopyRepairsTheStore(t *testing.T) {
 		var want []string
 		start(t, dir, func(db *store.Store) { want = populated(t, db).credentials() })
 		damage(filepath.Join(dir, "brain.db"))
+
+		db, err := store.Open(filepath.Join(dir, "brain.db"))
+		must(t, err)
+		if state.IsReplacement(db, dir) != (name == "lost") || state.IsReplacement(db, t.TempDir()) {
+			t.Errorf("%s: the user isn't told that the store is new, or is told so wrongly", name)
+		}
+		must(t, db.Close())
+
 		start(t, dir, func(db *store.Store) {
 			if !slices.Equal(load(t, db).credentials(), want) {
 				t.Errorf("%s: cells and clients are locked out", name)
