@@ -254,7 +254,28 @@ func UnknownCommand(cmd *cobra.Command, name string) error {
 	if near := closestMatch(name, names); near != "" {
 		f.Hint = "did you mean '" + cmd.CommandPath() + " " + near + "'?"
 	}
+	if below := commandsBelow(cmd, name); len(below) > 0 {
+		f.Hint = "did you mean " + strings.Join(below, " or ") + "?"
+	}
 	return f
+}
+
+// commandsBelow returns the commands with a name that are one level below those of cmd, in quotes. A verb without its noun is a more
+// likely mistake than a typo that happens to be that verb.
+func commandsBelow(cmd *cobra.Command, name string) (paths []string) {
+	const most = 3
+	for _, noun := range cmd.Commands() {
+		for _, verb := range noun.Commands() {
+			if verb.Name() == name && !noun.Hidden && !verb.Hidden {
+				paths = append(paths, "'"+verb.CommandPath()+"'")
+			}
+		}
+	}
+
+	if len(paths) > most {
+		return nil
+	}
+	return paths
 }
 
 // FlagError returns the error for flags that can't be parsed.

@@ -111,7 +111,7 @@ func printRecovery(st *cmdutil.Streams, r brain.Recovery, rotatedKeys bool, dir 
 	st.Success("recovered", "This is now the only brain of its cluster.")
 	if !r.LastChange.IsZero() {
 		st.Warn("it has %s, as of the last change that it stored, at %s: any changes after that are missing; "+
-			"'%[3]s list --strays' shows what they left running, and '%[3]s adopt' adopts it",
+			"'%[3]s list --strays' shows what they left running, and '%[3]s cluster adopt' adopts it",
 			human.Count(r.Apps, "app"), cmdutil.LocalTime(r.LastChange), st.Program)
 	}
 	if len(r.MissingImages) > 0 {
