@@ -19,7 +19,7 @@ const (
 
 	formatFile = "format.json"
 
-	// formatInterval is how long the format of a location isn't read again. A server may charge for each request.
+	// formatInterval is how long the format of a location on a server isn't read again. The server may charge for each request.
 	formatInterval = time.Minute
 )
 
@@ -34,7 +34,8 @@ type formatCheck struct {
 type guarded struct{ at *location }
 
 func (g guarded) check(ctx context.Context) (*formatCheck, error) {
-	if last := g.at.checked.Load(); last != nil && time.Since(last.at) < formatInterval {
+	_, isLocal := g.at.files.(directory)
+	if last := g.at.checked.Load(); last != nil && !isLocal && time.Since(last.at) < formatInterval {
 		return last, nil
 	}
 

@@ -15,13 +15,13 @@ func TestALocationIsMarkedAndANewerOneIsLeftAlone(t *testing.T) {
 	ctx := t.Context()
 	cfg := newDirectory(t, nil)
 	marker := filepath.Join(cfg.Location, formatFile)
-	b := must(open(t, cfg).SaveArchive(ctx, newBackup(1), strings.NewReader("archive")))(t)
+	s := open(t, cfg)
+	b := must(s.SaveArchive(ctx, newBackup(1), strings.NewReader("archive")))(t)
 	if got := string(must(os.ReadFile(marker))(t)); got != `{"format":1}` {
 		t.Errorf("the marker is %s", got)
 	}
 
 	must(0, os.WriteFile(marker, []byte(`{"format":2}`), 0o600))(t)
-	s := open(t, cfg)
 	_, listing := s.List(ctx)
 	_, saving := s.SaveArchive(ctx, newBackup(2), strings.NewReader("archive"))
 	_, listingWAL := s.ListWAL(ctx, "db")
