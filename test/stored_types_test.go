@@ -14,6 +14,9 @@ import (
 	"testing"
 
 	"golang.org/x/tools/go/packages"
+
+	"lattice/store"
+	"lattice/test/releases"
 )
 
 var update = flag.Bool("update", false, "add new fields to "+storedTypesFile)
@@ -56,9 +59,14 @@ func TestStoredTypesLoseNoField(t *testing.T) {
 			storedTypesFile, strings.Join(lost, "\n"))
 	}
 
+	isChanged := now.String() != string(text)
+	if isChanged && store.Schema == releases.LastSchema {
+		t.Fatal("the last release would drop the new fields: add a migration, even one that does nothing, so that it refuses the data")
+	}
+
 	if *update {
 		err = os.WriteFile(storedTypesFile, []byte(now.String()), 0o644)
-	} else if now.String() != string(text) {
+	} else if isChanged {
 		err = fmt.Errorf("%s lacks new fields: run 'make docs'", storedTypesFile)
 	}
 	if err != nil {

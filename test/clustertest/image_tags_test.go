@@ -69,8 +69,7 @@ func testComposeKeepsItsImages(t *testing.T) {
 	must(c.UpdateApp(ctx, old, app.RolloutOptions{}, false))(t)
 	c.WaitRunning("db.shop", 1)
 	second := u.release(t, "2")
-	c.Brain.Stop()
-	c.Brain.Start()
+	migrateFrom(t, c, 2)
 
 	must(0, os.WriteFile(filepath.Join(dir, "compose.yaml"), []byte("name: shop\nservices: {db: {image: '"+u.host+"/db:1'}}"), 0o600))(t)
 	e := &apply.Env{Brain: c.Client, Progress: apply.Silent{}}

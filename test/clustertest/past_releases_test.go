@@ -14,6 +14,8 @@ import (
 	"lattice/api/client"
 	"lattice/node/config"
 	"lattice/node/replica/backup"
+	"lattice/store"
+	"lattice/store/storetest"
 	"lattice/test/clustertest"
 	"lattice/test/fakehost"
 	"lattice/test/needs"
@@ -165,4 +167,12 @@ func moveOrFail(t *testing.T, from, to string) {
 	if err := os.Rename(from, to); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// migrateFrom restarts a single brain as if an earlier release had written its store, with a schema.
+func migrateFrom(t *testing.T, c *clustertest.Cluster, schema int) {
+	t.Helper()
+	c.Brain.Stop()
+	storetest.SetSchema(t, filepath.Join(c.Brain.DataDir, "brain", store.FileName), schema)
+	c.Brain.Start()
 }

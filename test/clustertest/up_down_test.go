@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"lattice/app"
 	"lattice/apply"
@@ -115,11 +116,12 @@ func testUpTakesOverAnOldProject(t *testing.T) {
 		},
 	}}
 
-	_, err := s.CreateTask(ctx, app.Task{Name: old.Name, App: old})
+	_, err := s.CreateTask(ctx, app.Task{Name: old.Name, App: old, TTL: app.Duration(10 * 365 * 24 * time.Hour)})
 	s.must(err)
 	_, err = await.Task(ctx, s.engine, old.Name)
 	s.must(err)
 	before := s.volumes()
+	migrateFrom(t, s.Cluster, 2)
 	s.must(s.up(`services:
   migrate: {image: cluster/test, command: [migrate], volumes: [data:/data, /state]}
   web: {image: cluster/test, depends_on: {migrate: {condition: service_completed_successfully}}}

@@ -25,6 +25,9 @@ var builds = []struct{ name, commit string }{
 	V04:   {"0.4.0", "cfe9aff1"},
 }
 
+// LastSchema is the schema of the stores that the last release writes.
+const LastSchema = 2
+
 // All returns the releases, the oldest first.
 func All() (all []Release) {
 	for r := range builds {

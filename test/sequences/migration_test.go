@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"lattice/internal/table"
-	"lattice/store"
+	brainstore "lattice/store"
 	"lattice/store/migrations"
 )
 
@@ -21,10 +21,10 @@ func (r *run) migrate(string) error {
 	}
 
 	brain := r.machines[0]
-	r.note("# on %s: kill -9 lattice, set the store's schema to %d, and start it again", brain.Name, store.Schema-1)
+	r.note("# on %s: kill -9 lattice, set the store's schema to %d, and start it again", brain.Name, brainstore.Schema-1)
 	brain.KillLattice()
 
-	changed, err := lowerSchema(filepath.Join(brain.DataDisk(), "brain", store.FileName))
+	changed, err := lowerSchema(filepath.Join(brain.DataDisk(), "brain", brainstore.FileName))
 	must(r.t, err)
 	if err := brain.RunLattice(); err != nil {
 		return violated(noRest, "%v", err)
@@ -37,7 +37,7 @@ func (r *run) migrate(string) error {
 
 // lowerSchema marks the store at path as having the schema before today's, and returns the rows that the migration will change.
 func lowerSchema(path string) (changed []string, err error) {
-	f, err := store.OpenFile(path)
+	f, err := brainstore.OpenFile(path)
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +56,7 @@ func lowerSchema(path string) (changed []string, err error) {
 	}
 
 	d := &migrations.Data{Rows: maps.Clone(found)}
-	if err := migrations.Run(d, f.Key(), store.Schema-1, store.Schema); err != nil {
+	if err := migrations.Run(d, f.Key(), brainstore.Schema-1, brainstore.Schema); err != nil {
 		return nil, err
 	}
 
@@ -67,5 +67,5 @@ func lowerSchema(path string) (changed []string, err error) {
 			changed = append(changed, fmt.Sprintf("%s from %s to %s", key, found[key], d.Rows[key]))
 		}
 	}
-	return changed, f.Commit(table.Batch{store.SchemaKey: fmt.Append(nil, store.Schema-1)})
+	return changed, f.Commit(table.Batch{brainstore.SchemaKey: fmt.Append(nil, brainstore.Schema-1)})
 }
