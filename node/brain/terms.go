@@ -100,6 +100,10 @@ func (l *leader) lead(ctx context.Context) error {
 		started.Message = l.node + " is the leader, with " + started.Message
 	}
 
+	if m := l.store.Migration(); m.From != 0 {
+		started.Message += "; the store was migrated, and its former content is in " + m.Copy
+	}
+
 	l.journal.Emit(started)
 	g := &run.Group{Log: l.log}
 	l.addParts(g)
