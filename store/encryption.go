@@ -37,11 +37,11 @@ func openKey(path, check string) (*keyfile.Key, error) {
 		file, recoveryAdvice(path))
 }
 
-// markEncrypted records which key an empty file has. Its schema is the first with encryption, until its content says otherwise.
+// markEncrypted records which key the file has.
 func (f *File) markEncrypted(tx *bbolt.Tx) error {
 	meta, err := tx.CreateBucketIfNotExists(bucketMeta)
 	if err != nil {
 		return err
 	}
-	return errors.Join(meta.Put(keySchema, schemaMarker(unmarkedSchema)), meta.Put(keyCheck, []byte(f.key.Digest(nil, KeyFile))))
+	return meta.Put(keyCheck, []byte(f.key.Digest(nil, KeyFile)))
 }

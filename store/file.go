@@ -29,12 +29,10 @@ const FileName = "brain.db"
 // lockWait is how long Open waits if another process has the file open.
 const lockWait = 5 * time.Second
 
-// The bucket meta describes the file, and isn't encrypted. Each other bucket has the rows of one kind.
+// The bucket meta has SchemaKey and keyCheck, and isn't encrypted. Each other bucket has the rows of one kind.
 var (
 	bucketMeta = []byte("meta")
-
-	keySchema = []byte("schema") // SchemaKey
-	keyCheck  = []byte("key")    // a digest that shows whether a key is the store's
+	keyCheck   = []byte("key") // a digest that shows whether a key is the store's
 )
 
 // A File is the Backend of a single brain: a bbolt file, with the key in KeyFile in the same directory.

@@ -187,6 +187,10 @@ func TestFailedMigrationChangesNothing(t *testing.T) {
 
 func TestNewerStoreIsRefusedUntouched(t *testing.T) {
 	path := filepath.Join(t.TempDir(), store.FileName)
+	if err := store.CheckSchema(path); err != nil || len(filesIn(t, filepath.Dir(path))) > 0 {
+		t.Fatalf("without a store: got %v, or a new file", err)
+	}
+
 	open(t, path).Close()
 	if err := store.CheckSchema(path); err != nil {
 		t.Fatal(err)

@@ -31,7 +31,7 @@ func (f *File) replacePlain() error {
 		return err
 	}
 
-	values := map[string][]byte{}
+	values := map[string][]byte{SchemaKey: schemaMarker(unmarkedSchema)}
 	for name, value := range d.Rows {
 		values[name] = key.Encrypt(value, name)
 	}

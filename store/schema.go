@@ -3,11 +3,12 @@ package store
 import (
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"strconv"
 
+	"go.etcd.io/bbolt"
+
 	"lattice/app"
+	"lattice/internal/boltcheck"
 	"lattice/store/migrations"
 )
 
@@ -45,17 +46,11 @@ func schemaMarker(schema int) []byte { return []byte(strconv.Itoa(schema)) }
 
 // CheckSchema returns an error if the File at path is from a newer version, and changes nothing. Other problems are left to Open.
 func CheckSchema(path string) error {
-	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-
-	db, err := checkAndOpen(path, true)
-	if err != nil {
-		return nil
-	}
-	defer db.Close()
-
-	if _, err := (&File{db: db}).schema(); errors.Is(err, app.ErrNewerFormat) {
+	err := boltcheck.View(path, lockWait, func(tx *bbolt.Tx) error {
+		_, err := (&File{db: tx.DB()}).schema()
+		return err
+	})
+	if errors.Is(err, app.ErrNewerFormat) {
 		return fmt.Errorf("open %s: %w", path, err)
 	}
 	return nil

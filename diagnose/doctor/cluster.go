@@ -84,7 +84,8 @@ func (in ClusterInput) checkVersions() app.Finding {
 func (in ClusterInput) checkProtocols() []app.Finding {
 	const fix = "upgrade these machines directly to the leader's version"
 	if refused := app.Lagging(app.OldestProtocol, in.Brains, in.Cells); len(refused) > 0 {
-		return []app.Finding{broken("upgrade", fix, "machines with a version before %s can't be managed: %s", app.OldestVersion, JoinSome(refused))}
+		return []app.Finding{broken("upgrade", fix,
+			"machines with a version before %s can't be managed: %s", app.OldestVersion, JoinSome(refused))}
 	}
 	if behind := app.Lagging(app.LeaderOf(in.Brains).Protocol, in.Brains, nil); len(behind) > 0 {
 		return []app.Finding{warning("upgrade", fix, "brains that are older than the leader can't lead, or be recovered: %s", JoinSome(behind))}

@@ -57,6 +57,11 @@ func check(path string, size int64, wait time.Duration) error {
 	return view(path, bbolt.Options{Timeout: wait, PreLoadFreelist: true}, checkPages)
 }
 
+// View reads a database that hasn't been checked. It waits for a writer to close the file, and turns damage into an error.
+func View(path string, wait time.Duration, f func(*bbolt.Tx) error) error {
+	return view(path, bbolt.Options{Timeout: wait}, f)
+}
+
 // view opens the database for reading and calls f. It turns panics and memory faults into an error.
 func view(path string, options bbolt.Options, f func(*bbolt.Tx) error) (err error) {
 	var file *os.File

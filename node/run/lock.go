@@ -57,7 +57,9 @@ func LockOwner(dir string) int {
 	defer f.Close()
 
 	if syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB) == nil {
-		return 0 // not locked; closing f releases the shared lock
+		// Closing f wouldn't release the lock while a child that is being forked has the file open, too.
+		_ = syscall.Flock(int(f.Fd()), syscall.LOCK_UN)
+		return 0
 	}
 
 	data, err := os.ReadFile(lockPath(dir))

@@ -183,8 +183,9 @@ func TestFilesAreWrittenWholeOrNotAtAll(t *testing.T) {
 			if all := must(f.list(ctx, "a", true))(t); !slices.Equal(all, []entry{{"b/c", 700_000}}) {
 				t.Errorf("got %v", all)
 			}
-			if all := must(f.list(ctx, "", false))(t); len(all) != 1 || all[0].name != "a" {
-				t.Errorf("at the top: %v", all)
+			top := slices.DeleteFunc(must(f.list(ctx, "", false))(t), func(e entry) bool { return e.name == formatFile })
+			if len(top) != 1 || top[0].name != "a" {
+				t.Errorf("at the top: %v", top)
 			}
 
 			must(0, f.remove(ctx, "a/b/c"))(t)
