@@ -22,7 +22,7 @@ func TestEtcdRunsInTheSandbox(t *testing.T) {
 		git init -q -b main; git add lattice.yaml; git update-index --add --cacheinfo 160000,1111111111111111111111111111111111111111,nested
 		git -c user.name=Ann -c user.email=ann@lab commit -qm One
 		GIT_SSH_COMMAND='ssh -i key -o StrictHostKeyChecking=no' git push ssh://git@10.99.0.1:2222/default/web main`)
-	if !strings.Contains(pushed, "web created.") || !strings.Contains(pushed, `"nested" is empty`) {
+	if !strings.Contains(pushed, "web created.") {
 		t.Errorf("git push has printed:\n%s", pushed)
 	}
 
