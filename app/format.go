@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// ErrNewerFormat is the ErrConflict for data that only a newer version can read. Whoever gets it leaves the data as it is.
+// ErrNewerFormat is the ErrConflict for data that only a newer version can read. The caller must leave the data unchanged.
 var ErrNewerFormat = Conflict("was written by a newer version of Lattice")
 
 // A FormatMarker is the field by which a JSON object on a disk names its format. Embed it in the object's type.

@@ -21,7 +21,7 @@ func (who Principal) Owner() Owner {
 	return Owner{ID: who.ID, Name: who.Name, Project: who.DeployRights().Project}
 }
 
-// Principal returns the rights that o has now, or the zero value if o's user has left. user is whoever now has o's name,
+// Principal returns the rights that o has now, or the zero value if o's user has left. user is the current user with o's name,
 // or the zero value.
 func (o Owner) Principal(user Principal) Principal {
 	if o.Name == "" && o.Project != "" {

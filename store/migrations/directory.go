@@ -33,7 +33,7 @@ func (d Directory) format() int { return len(d.steps) + 1 }
 
 // Check returns an app.ErrNewerFormat if a newer version has used dir. It writes nothing, and needs no lock.
 func (d Directory) Check(dir string) error {
-	// Whoever can't read the marker can't read the data either, and gets a better error there.
+	// If the marker is unreadable, so is the data, and reading that gives a better error.
 	marker, _ := os.ReadFile(filepath.Join(dir, FormatFile))
 	return app.CheckFormat(dir, app.FormatOf(marker), d.format())
 }

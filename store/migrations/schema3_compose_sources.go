@@ -141,7 +141,7 @@ func isPublishedAtLoopback(a Object, port int64) (isPublished bool) {
 	return isPublished
 }
 
-// fieldsOf returns a new object with those of the fields that o has.
+// fieldsOf returns a new object with the named fields of o, leaving out any that are missing.
 func fieldsOf(o Object, fields ...string) Object {
 	chosen := Object{}
 	for _, field := range fields {

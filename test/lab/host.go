@@ -183,7 +183,7 @@ func (h *Host) Client() (*client.Client, error) {
 	return client.New(client.Config{URL: "https://" + addr, Token: target.Token, CA: target.CA})
 }
 
-// Relay returns an address on this machine that leads to an address in the host's network, until the lab is closed.
+// Relay returns a local address that forwards to an address in the host's network, until the lab is closed.
 func (h *Host) Relay(to string) (string, error) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
