@@ -92,7 +92,7 @@ func trustedPaths() map[string]string {
 			cells/containerd/outdated.go cells/containerd/recovery.go cells/containerd/kept.go
 			cells/volumes/volumes.go:Open cells/volumes/volumes.go:sync cells/volumes/volumes.go:prepareImage cells/volumes/btrfs
 			cells/volumes/image.go cells/volumes/desired.go cells/volumes/space.go cells/volumes/convert.go:move cells/volumes/convert.go:retire
-			cells/volumes/disk_probe.go
+			cells/volumes/disk_probe.go cells/volumes/image_record.go:readRecord cells/volumes/image_record.go:writeRecord
 			cells/volumes/snapshots.go:snapshot cells/volumes/snapshots.go:beginReceive cells/volumes/snapshots.go:receive`,
 
 		"names one element of a path, in a directory that is open": `cells/grants/issuer_linux.go:createDir`,

@@ -3,7 +3,6 @@ package volumes
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -123,32 +122,6 @@ func (v *Volumes) loadImage(id string, entries []fs.DirEntry) *image {
 		}
 	}
 	return im
-}
-
-// recordFormat is the format of a record, and of the layout of its image. An image has its own, because it can be moved to another cell.
-const recordFormat = 1
-
-func (d imageDir) readRecord() (rec record, err error) {
-	data, err := os.ReadFile(d.record())
-	if err := app.CheckFormat(d.record(), app.FormatOf(data), recordFormat); err != nil {
-		return record{}, err
-	}
-
-	if err == nil && (json.Unmarshal(data, &rec) != nil || !rec.Key.IsValid()) {
-		err = fmt.Errorf("%s is %w", d.record(), atomicfile.ErrDamaged)
-	}
-	if err != nil {
-		return record{}, fmt.Errorf("the record of its image can't be read, so Lattice leaves the image alone: %w; "+
-			"docs/concepts/volume-images.md says how to get the files out", err)
-	}
-	return rec, nil
-}
-
-func (d imageDir) writeRecord(rec record) error {
-	return atomicfile.WriteJSON(d.record(), struct {
-		app.FormatMarker
-		record
-	}{app.FormatMarker{Format: recordFormat}, rec})
 }
 
 // lock locks volumes, whether they exist or not, for an operation that doesn't take long.
